@@ -392,7 +392,7 @@ async fn p5_has_a_spot_quota_of_its_own_and_shares_that_on_demand() {
     assert_eq!(spot, Ok(both.to_owned()));
     let on_demand = says(&found, "quota, on-demand").expect("enough");
     assert!(
-        on_demand.starts_with("P5: 4 of 192 vCPUs used (L-417A185B)"),
+        on_demand.starts_with("P: 4 of 192 vCPUs used (L-417A185B)"),
         "{on_demand}"
     );
 }

@@ -1,12 +1,6 @@
 //! Times one scaling round on EC2's whole list in three regions, with Graviton.
 //!
 //! Usage: `round ADVISOR PRICES`: the Spot Instance Advisor's table, and the list of on-demand prices.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    clippy::print_stdout,
-    reason = "a benchmark reads the clock, and prints"
-)]
 
 use std::error::Error;
 use std::hint::black_box;
