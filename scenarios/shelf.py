@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how fast this machine reads shelves, plays eu-west-1-2025.toml at that speed, and writes the results where
+"""Measures how fast this machine reads shelves, plays shelf-burst.toml at that speed, and writes the results where
 they stand: shelf.csv, the table in docs/reference/BENCHMARKS.md and the price of a thousand photos in README.md.
 
 Usage: shelf.py REBOUND SECONDS PHOTOS PICTURES; rebound-agent lies beside REBOUND, and the last two are folders. It
@@ -42,7 +42,7 @@ def replaced(path, pattern, text):
 def price(rebound: Path, name: str) -> str:
     """What a thousand photos cost with this recogniser."""
     with tempfile.NamedTemporaryFile("w", suffix=".toml", dir=HERE) as scenario:
-        scenario.write((HERE / "eu-west-1-2025.toml").read_text().replace('recogniser = "shelf"', f'recogniser = "{name}"'))
+        scenario.write((HERE / "shelf-burst.toml").read_text().replace('recogniser = "shelf"', f'recogniser = "{name}"'))
         scenario.flush()
         run = asked(rebound, "sim", "run", scenario.name, "--as-is", "--policy", "default")["runs"][0]
     return f"{run['cost_usd'] * 1_000 / run['outcome']['photos']:.3f} USD"
