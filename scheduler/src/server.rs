@@ -174,11 +174,11 @@ impl Server {
             fates,
             handle.watch_leader(),
         ));
-        tokio::spawn(sweep::run(files, service.file_usage(), handle.watch_leader()));
-        tokio::spawn(service.keep_facts(config.reports.facts_days(), handle.watch_leader()));
-        tokio::spawn(service.keep_inventories(clock.rate(), handle.watch_leader()));
-        tokio::spawn(service.make_reports(ordered));
-        tokio::spawn(service.make_daily_reports(handle.watch_leader()));
+        let (usage, days) = (service.clone().file_usage(), config.reports.facts_days());
+        tokio::spawn(sweep::run(files, usage, handle.watch_leader()));
+        tokio::spawn(service.clone().keep_facts(days, handle.watch_leader()));
+        tokio::spawn(service.clone().make_reports(ordered));
+        tokio::spawn(service.clone().lead(clock.rate(), handle.watch_leader()));
         let samples = Samples::new(&config.data_dir, &peers);
         tokio::spawn(service.sample_map(samples, handle.watch_leader()));
         let drivers = Drivers {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::civil::Date;
 use rebound_core::command::Finish;
-use rebound_core::query::{FactEnvironments, ListDocuments, NewReports};
+use rebound_core::query::{FactEnvironments, NewReports};
 use rebound_core::reply::RequestError;
 use rebound_core::types::{EntryId, Time};
 use rebound_insight::{File, InsightError};
@@ -16,10 +16,13 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Semaphore};
 
-use crate::backend::{Digest, FileError, FileStore, Name, Receivers};
+use crate::backend::{Backend, Digest, FileError, FileStore, Name, Receivers};
+use crate::catalogues::Catalogues;
 use crate::context::DEFAULT_ENVIRONMENT;
+use crate::documents::DocumentStore;
 use crate::error::{ApiError, ErrorCode};
-use crate::reports::Reports;
+use crate::revisions::Revisions;
+use crate::threads::Threads;
 
 mod keeper;
 
@@ -28,16 +31,17 @@ const PROGRESS: &str = "facts/progress";
 /// Most views that are computed at once. With few processors it is half of them, so that scheduling keeps the rest.
 const VIEWS_MAX: usize = 4;
 
-/// The facts of all environments. Clones share all state.
-#[derive(Clone)]
+/// The facts of all environments.
 pub struct Facts {
-    pub(crate) reports: Reports,
-    pub(crate) receivers: Arc<dyn Receivers>,
     files: Arc<dyn FileStore>,
-    actor: String,
+    receivers: Arc<dyn Receivers>,
+    documents: DocumentStore,
+    threads: Threads,
+    catalogues: Catalogues,
+    revisions: Revisions,
     pub(crate) turns: Arc<Semaphore>,
     /// Held from reading a day's list until its new one is written.
-    pub(crate) writing: Arc<Mutex<()>>,
+    pub(crate) writing: Mutex<()>,
 }
 
 /// A file of facts in the store.
@@ -79,25 +83,36 @@ pub(crate) struct Backlog {
 
 impl Facts {
     pub fn new(
-        server: u64,
-        reports: Reports,
-        files: Arc<dyn FileStore>,
-        receivers: Arc<dyn Receivers>,
+        backend: &Backend,
+        documents: &DocumentStore,
+        threads: &Threads,
+        catalogues: &Catalogues,
+        revisions: &Revisions,
     ) -> Facts {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Facts {
-            reports,
-            receivers,
-            files,
-            actor: format!("server {server}"),
+            files: backend.files.clone(),
+            receivers: backend.receivers.clone(),
+            documents: documents.clone(),
+            threads: threads.clone(),
+            catalogues: catalogues.clone(),
+            revisions: revisions.clone(),
             turns: Arc::new(Semaphore::new((processors / 2).clamp(1, VIEWS_MAX))),
-            writing: Arc::default(),
+            writing: Mutex::default(),
         }
+    }
+
+    /// Computes on a thread that may block.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, InsightError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        self.threads.run(work).await?.map_err(refusal)
     }
 
     /// The cluster's date in UTC, and all environments; `None` while the cluster's version has no facts.
     pub(crate) async fn environments(&self) -> Result<Option<(Date, Vec<String>)>, RequestError> {
-        let found = self.reports.read(DEFAULT_ENVIRONMENT, FactEnvironments).await?;
+        let found = self.documents.read(DEFAULT_ENVIRONMENT, FactEnvironments).await?;
         Ok(found.map(|(now, names)| (date(now), names)))
     }
 
@@ -111,22 +126,6 @@ impl Facts {
         Ok(today)
     }
 
-    /// A document's newest revision and its content; 0 and the default if there is none.
-    async fn read<T: DeserializeOwned + Default>(
-        &self,
-        environment: &str,
-        name: &str,
-    ) -> Result<(u64, T), RequestError> {
-        let Some(found) = self.reports.open(environment, name, 0).await? else {
-            return Ok((0, T::default()));
-        };
-        let content = serde_json::from_slice(&found.content).map_err(|why| {
-            tracing::error!(environment, name, %why, "a list of facts cannot be read");
-            RequestError::Unknown
-        })?;
-        Ok((found.revision, content))
-    }
-
     /// Changes a document, and writes it if that made a difference.
     async fn change<T>(
         &self,
@@ -137,19 +136,13 @@ impl Facts {
     where
         T: Serialize + DeserializeOwned + Default + Clone + PartialEq,
     {
-        let (revision, before) = self.read::<T>(environment, name).await?;
+        let (revision, before) = self.documents.json::<T>(environment, name, 0).await?;
         let mut content = before.clone();
         change(&mut content);
         if content != before {
             let json = serde_json::to_vec(&content).map_err(|_| RequestError::Unknown)?;
-            let finish = Finish {
-                basis: 0,
-                note: String::new(),
-                lasts: 0,
-                send: false,
-            };
-            self.reports
-                .put(environment, &self.actor, name, revision, json, finish)
+            self.documents
+                .put(environment, name, revision, json, Finish::default())
                 .await?;
         }
         Ok(())
@@ -157,30 +150,17 @@ impl Facts {
 
     /// All days that have facts.
     pub(crate) async fn days(&self, environment: &str) -> Result<Days, RequestError> {
-        let (mut days, mut after) = (Days::new(), String::new());
-        loop {
-            let prefix = PREFIX.to_owned();
-            let list = ListDocuments {
-                prefix,
-                after: after.clone(),
-                limit: 0,
-                unsent: false,
-            };
-            let months = self.reports.read(environment, list).await?;
-            if months.is_empty() {
-                return Ok(days);
-            }
-            for (name, ..) in months {
-                if name != PROGRESS {
-                    days.append(&mut self.read::<Days>(environment, &name).await?.1);
-                }
-                after = name;
+        let mut days = Days::new();
+        for (name, ..) in self.documents.list(environment, PREFIX).await? {
+            if name != PROGRESS {
+                days.append(&mut self.documents.json::<Days>(environment, &name, 0).await?.1);
             }
         }
+        Ok(days)
     }
 
     pub(crate) async fn day(&self, environment: &str, date: Date) -> Result<DayFiles, RequestError> {
-        let (_, mut days) = self.read::<Days>(environment, &month(date)).await?;
+        let (_, mut days) = self.documents.json::<Days>(environment, &month(date), 0).await?;
         Ok(days.remove(&date).unwrap_or_default())
     }
 
@@ -206,7 +186,7 @@ impl Facts {
     }
 
     pub(crate) async fn backlog(&self, environment: &str) -> Result<Backlog, RequestError> {
-        let (_, since) = self.read::<EntryId>(environment, PROGRESS).await?;
+        let (_, since) = self.documents.json::<EntryId>(environment, PROGRESS, 0).await?;
         let mut backlog = Backlog {
             reports: Vec::new(),
             covers: EntryId::MAX,
@@ -214,7 +194,7 @@ impl Facts {
         let mut next = Some(String::new());
         while let Some(after) = next {
             let page = self
-                .reports
+                .documents
                 .read(environment, NewReports { since, after })
                 .await?;
             backlog.reports.extend(page.reports);
@@ -288,13 +268,4 @@ pub(crate) fn refusal(error: InsightError) -> ApiError {
         InsightError::Invalid(field, why) => ApiError::invalid(field, why),
         other => ApiError::unavailable(&other.to_string()),
     }
-}
-
-/// Computes on a thread that may block.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, InsightError> + Send + 'static,
-) -> Result<T, ApiError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|why| ApiError::unavailable(&why.to_string()))?
-        .map_err(refusal)
 }

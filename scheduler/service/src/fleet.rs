@@ -12,8 +12,8 @@ use rebound_proto::v1;
 use crate::authz::{ADMIN, OVERVIEW, WATCH};
 use crate::call::calls;
 use crate::context::{CallContext, Scope};
+use crate::daily::CLUSTER;
 use crate::error::ApiError;
-use crate::reports::daily::CLUSTER;
 use crate::service::Service;
 
 mod flights;
@@ -197,7 +197,7 @@ async fn daily(
     if about == CLUSTER {
         service.check(call, "Fleet/Daily", WATCH)?;
     }
-    let report = service.reports.daily(about, date).await?;
+    let report = service.daily.get(about, date).await?;
     let json = serde_json::to_vec(&report).expect("a report is plain data");
     Ok(v1::DailyReply { report: json.into() })
 }

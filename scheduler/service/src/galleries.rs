@@ -17,10 +17,12 @@ use rebound_proto::v1::gallery_reply::Next;
 use rebound_proto::v1::gallery_request::News;
 use tokio::sync::Notify;
 
-use crate::backend::{Consistency, Digest, FileError, FileStore, Name, Node, Origin};
+use crate::backend::{Backend, Consistency, Digest, FileError, FileStore, Name, Node};
+use crate::catalogues::Catalogues;
 use crate::context::DEFAULT_ENVIRONMENT;
-use crate::reports::Reports;
-use crate::reports::learnt::{Picture, Source};
+use crate::documents::DocumentStore;
+use crate::pictures::{Picture, Pictures, Source};
+use crate::threads::Threads;
 
 mod names;
 mod pointer;
@@ -93,29 +95,36 @@ struct GalleryState {
     asked: Instant,
 }
 
-/// The galleries of all environments. Clones share all state.
-#[derive(Clone)]
+/// The galleries of all environments.
 pub struct Galleries {
     node: Arc<dyn Node>,
-    reports: Reports,
     files: Arc<dyn FileStore>,
-    /// The name under which this server writes documents.
-    actor: String,
-    memory: Arc<Mutex<BTreeMap<Key, GalleryState>>>,
+    documents: DocumentStore,
+    threads: Threads,
+    catalogues: Catalogues,
+    pictures: Pictures,
+    memory: Mutex<BTreeMap<Key, GalleryState>>,
     /// Tells waiting workers that a lease has ended.
-    released: Arc<Notify>,
+    released: Notify,
 }
 
 impl Galleries {
-    /// Prepares the galleries on the server with this id.
-    pub fn new(node: Arc<dyn Node>, server: u64, reports: Reports, files: Arc<dyn FileStore>) -> Galleries {
+    pub fn new(
+        backend: &Backend,
+        documents: &DocumentStore,
+        threads: &Threads,
+        catalogues: &Catalogues,
+        pictures: &Pictures,
+    ) -> Galleries {
         Galleries {
-            node,
-            reports,
-            files,
-            actor: format!("server {server}"),
-            memory: Arc::default(),
-            released: Arc::default(),
+            node: backend.node.clone(),
+            files: backend.files.clone(),
+            documents: documents.clone(),
+            threads: threads.clone(),
+            catalogues: catalogues.clone(),
+            pictures: pictures.clone(),
+            memory: Mutex::default(),
+            released: Notify::new(),
         }
     }
 
@@ -152,7 +161,7 @@ impl Galleries {
             job: JobId(claim.job),
             fence: claim.given,
         };
-        let origin = Origin::internal(DEFAULT_ENVIRONMENT, &self.actor);
+        let origin = self.documents.origin(DEFAULT_ENVIRONMENT);
         Ok(self.node.read(origin, Consistency::Stale, query).await?.0)
     }
 
@@ -242,7 +251,7 @@ impl Galleries {
         }
         // The reads below see all entries up to this one.
         let covers = self.node.status().status.applied;
-        let version = self.reports.pictures_version(&key.0).await?;
+        let version = self.pictures.version(&key.0).await?;
         let mut pointer = self.pointer(key).await?;
         if let Some(pointer) = &pointer
             && pointer.basis.is_current(version)
@@ -258,7 +267,7 @@ impl Galleries {
         if is_taken || !self.lease(key, claim, covers) {
             return Ok(Next::Wait(v1::Nothing {}));
         }
-        let (mut pictures, crops) = orders(self.reports.pictures(&key.0).await?);
+        let (mut pictures, crops) = orders(self.pictures.used(&key.0).await?);
         // After one round of cutting, build. Otherwise answers that keep arriving would delay the photos for ever.
         if !crops.is_empty() && cut_covers.is_none() {
             return Ok(Next::Cut(v1::CutCrops { crops }));
@@ -368,7 +377,7 @@ impl Galleries {
                 self.files.announce(Name::new(environment, digest)?);
                 Ok(digest.to_string())
             };
-            self.reports.note_cut(environment, &id, cut).await?;
+            self.pictures.note_cut(environment, &id, cut).await?;
         }
         Ok(())
     }

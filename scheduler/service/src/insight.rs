@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use rebound_core::types::ReplicaId;
 use rebound_insight::invent::Market;
 use rebound_insight::{Day, Query, Scan, View};
 use rebound_proto::v1;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::authz::{ADMIN, OPERATE, READ};
 use crate::call::calls;
 use crate::context::CallContext;
 use crate::error::ApiError;
-use crate::facts::{DayFiles, Facts, blocking, refusal};
+use crate::facts::{DayFiles, Facts, refusal};
 use crate::service::Service;
 
 /// How long a view waits for its turn.
@@ -32,18 +31,6 @@ calls! {
     "Insight/Days", READ => days(v1::InsightDaysRequest) -> v1::InsightDaysReply;
     "Insight/Rebuild", OPERATE => rebuild(v1::RebuildInsightRequest) -> v1::RebuildInsightReply;
     "Insight/Invent", ADMIN => invent(v1::InventVisitsRequest) -> v1::InventVisitsReply;
-}
-
-impl Service {
-    /// Keeps the facts of the last `days` days up to date whenever this server leads. Runs until the node has ended,
-    /// which drops the sender of `leader`.
-    pub fn keep_facts(
-        &self,
-        days: u32,
-        leader: watch::Receiver<Option<ReplicaId>>,
-    ) -> impl Future<Output = ()> + use<> {
-        self.facts.clone().run(self.host.id(), days, leader)
-    }
 }
 
 async fn turn(facts: &Facts) -> Result<OwnedSemaphorePermit, ApiError> {
@@ -93,13 +80,13 @@ async fn view(
         .boxed();
     while let Some(day) = fetched.next().await {
         let ((date, files), turn) = (day?, turn.clone());
-        scan = blocking(move || {
+        let add = move || {
             let _turn = turn;
             scan.add(date, &Day::open(&files)?).map(|()| scan)
-        })
-        .await?;
+        };
+        scan = facts.compute(add).await?;
     }
-    let json = blocking(move || {
+    let json = facts.compute(move || {
         let _turn = turn;
         Ok(serde_json::to_vec(&scan.finish(invented)))
     });
@@ -150,7 +137,7 @@ async fn rebuild(
     facts.today().await?;
     let _writing = facts.writing.lock().await;
     facts.set_progress(environment, 0).await?;
-    facts.reports.note_stored(environment);
+    service.revisions.note_stored(environment);
     let mut lost_days = Vec::new();
     for (date, mut day) in facts.days(environment).await? {
         let digests: Vec<_> = day.all().into_iter().map(|file| file.digest).collect();
@@ -186,7 +173,7 @@ async fn invent(
     let mut visits = 0;
     for date in market.days() {
         let market = market.clone();
-        for file in blocking(move || market.files(date)).await? {
+        for file in facts.compute(move || market.files(date)).await? {
             visits += file.visits as u64;
             let stored = facts.put(environment, file).await?;
             days.entry(date).or_default().invented.push(stored);

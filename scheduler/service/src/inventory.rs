@@ -11,19 +11,19 @@ use rebound_api::inventory::Inventory;
 use rebound_api::text::time;
 use rebound_core::codec::{client, fleet, settings};
 use rebound_core::command::Finish;
-use rebound_core::query::{GetFleet, GetRolls, GetSettings, ListDocuments, ListMembers, ListWorkers};
+use rebound_core::query::{GetFleet, GetRolls, GetSettings, ListMembers, ListWorkers};
 use rebound_core::reply::RequestError;
 use rebound_core::state::generations::GenerationState;
-use rebound_core::types::{ReplicaId, SECOND};
+use rebound_core::types::SECOND;
 use rebound_core::version::ROLLS;
 use rebound_ec2::inventory::Images;
 use rebound_proto::v1;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 
 use crate::backend::{Account, Digest, FileError, FileStore, Name, Survey};
 use crate::context::PROBE_ENVIRONMENT;
+use crate::documents::DocumentStore;
 use crate::error::{ApiError, ErrorCode};
-use crate::reports::Reports;
 
 mod join;
 mod owners;
@@ -38,37 +38,26 @@ const LOOK_EVERY: Duration = Duration::from_secs(600);
 /// zstd's level for copies.
 const LEVEL: i32 = 3;
 
-/// Takes inventories and keeps their copies. Clones share all state.
-#[derive(Clone)]
+/// Takes inventories and keeps their copies.
 pub(crate) struct Inventories {
-    reports: Reports,
+    documents: DocumentStore,
     files: Arc<dyn FileStore>,
     account: Arc<dyn Account>,
     /// The last survey and when it ended. Held during a survey, so that callers share one.
-    last: Arc<Mutex<Option<(Instant, Survey)>>>,
+    last: Mutex<Option<(Instant, Survey)>>,
 }
 
 impl Inventories {
-    pub fn new(reports: Reports, files: Arc<dyn FileStore>, account: Arc<dyn Account>) -> Inventories {
+    pub fn new(
+        documents: DocumentStore,
+        files: Arc<dyn FileStore>,
+        account: Arc<dyn Account>,
+    ) -> Inventories {
         Inventories {
-            reports,
+            documents,
             files,
             account,
-            last: Arc::default(),
-        }
-    }
-
-    /// Keeps a copy a day whenever the server `own` leads. Runs until the sender of `leader` is dropped.
-    pub async fn run(self, own: ReplicaId, clock_rate: u64, mut leader: watch::Receiver<Option<ReplicaId>>) {
-        let pause = LOOK_EVERY.div_f64(clock_rate.max(1) as f64);
-        loop {
-            let leads = *leader.borrow_and_update() == Some(own);
-            tokio::select! {
-                () = self.lead(own, pause), if leads => {}
-                changed = leader.changed() => if changed.is_err() {
-                    return;
-                },
-            }
+            last: Mutex::default(),
         }
     }
 
@@ -100,7 +89,7 @@ impl Inventories {
 
     async fn take(&self) -> Result<Inventory, ApiError> {
         let generations = self
-            .reports
+            .documents
             .read(ENVIRONMENT, GetRolls)
             .await?
             .workers
@@ -118,10 +107,13 @@ impl Inventories {
             }
         }
         let survey = self.survey(images).await;
-        let members = self.reports.read(ENVIRONMENT, ListMembers).await?;
-        let workers = self.reports.read(ENVIRONMENT, ListWorkers { own: false }).await?;
-        let bought = self.reports.read(ENVIRONMENT, GetFleet).await?;
-        let all = settings::settings(&self.reports.read(ENVIRONMENT, GetSettings).await?);
+        let members = self.documents.read(ENVIRONMENT, ListMembers).await?;
+        let workers = self
+            .documents
+            .read(ENVIRONMENT, ListWorkers { own: false })
+            .await?;
+        let bought = self.documents.read(ENVIRONMENT, GetFleet).await?;
+        let all = settings::settings(&self.documents.read(ENVIRONMENT, GetSettings).await?);
         let all = all.into_iter().map(|one| (one.name, one.value));
         let more = [
             ("version", u64::from(members.version)),
@@ -156,23 +148,9 @@ impl Inventories {
 
     /// Each day that has a copy, with the file's digest, the oldest first.
     async fn copies(&self) -> Result<Vec<(String, String)>, RequestError> {
-        let (mut all, mut after) = (Vec::new(), String::new());
-        loop {
-            let list = ListDocuments {
-                prefix: PREFIX.to_owned(),
-                after: after.clone(),
-                limit: 0,
-                unsent: false,
-            };
-            let page = self.reports.read(ENVIRONMENT, list).await?;
-            if page.is_empty() {
-                return Ok(all);
-            }
-            for (name, _, document) in page {
-                all.push((name.trim_start_matches(PREFIX).to_owned(), document.note));
-                after = name;
-            }
-        }
+        let all = self.documents.list(ENVIRONMENT, PREFIX).await?.into_iter();
+        let copies = all.map(|(name, _, one)| (name.trim_start_matches(PREFIX).to_owned(), one.note));
+        Ok(copies.collect())
     }
 
     async fn copy(&self, day: &str, copies: &[(String, String)]) -> Result<Inventory, ApiError> {
@@ -196,11 +174,13 @@ impl Inventories {
         serde_json::from_slice(&zstd::decode_all(&packed[..]).map_err(internal)?).map_err(internal)
     }
 
-    async fn lead(&self, own: ReplicaId, pause: Duration) {
+    /// Keeps a copy a day. This server must lead.
+    pub async fn lead(&self, clock_rate: u64) {
+        let pause = LOOK_EVERY.div_f64(clock_rate.max(1) as f64);
         let mut kept = String::new();
         loop {
             tokio::time::sleep(pause).await;
-            if let Err(why) = self.keep(own, &mut kept).await {
+            if let Err(why) = self.keep(&mut kept).await {
                 tracing::warn!(
                     why = why.message,
                     "today's inventory is not kept; it is tried again"
@@ -210,11 +190,11 @@ impl Inventories {
     }
 
     /// Keeps a copy unless today has one. `kept` is the last day that is known to have one.
-    async fn keep(&self, own: ReplicaId, kept: &mut String) -> Result<(), ApiError> {
-        let now = time(self.reports.read(ENVIRONMENT, GetFleet).await?.now.0);
+    async fn keep(&self, kept: &mut String) -> Result<(), ApiError> {
+        let now = time(self.documents.read(ENVIRONMENT, GetFleet).await?.now.0);
         let today = now.split('T').next().unwrap_or_default();
         // A leader of an older version would delete the files.
-        if kept == today || self.reports.read(ENVIRONMENT, ListMembers).await?.version < ROLLS {
+        if kept == today || self.documents.read(ENVIRONMENT, ListMembers).await?.version < ROLLS {
             return Ok(());
         }
         if self.copies().await?.iter().all(|(day, _)| day != today) {
@@ -231,9 +211,9 @@ impl Inventories {
                 lasts: COPY_LASTS,
                 send: false,
             };
-            let (actor, name) = (format!("server {own}"), format!("{PREFIX}{today}"));
-            self.reports
-                .put(ENVIRONMENT, &actor, &name, 0, digest.into(), finish)
+            let name = format!("{PREFIX}{today}");
+            self.documents
+                .put(ENVIRONMENT, &name, 0, digest.into(), finish)
                 .await?;
         }
         today.clone_into(kept);

@@ -66,7 +66,7 @@ impl Service {
         let revisions = self.view(call, 0, ListRevisions { name }).await?;
         let newest = revisions.iter().map(|(_, number, _)| *number).max();
         let index = self
-            .reports
+            .catalogues
             .index(call.environment(), newest.unwrap_or(0))
             .await?;
         let mut pictures = index.catalogue().products.iter().flat_map(|one| &one.pictures);

@@ -8,15 +8,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rebound_core::query::{GetVisitPhotos, ListReports, WrittenReport};
 use rebound_core::reply::RequestError;
 use rebound_core::types::Time;
-use rebound_shelf::report::SURE;
-use rebound_shelf::report::{PhotoShelf, Report};
+use rebound_proto::v1;
+use rebound_shelf::report::{PhotoShelf, Report, SURE};
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Facing;
 use tokio::sync::Semaphore;
 
-use crate::reports::Reports;
-use crate::reports::unknown_packs::listed;
-use crate::reports::variety::Appearance;
+use crate::documents::DocumentStore;
+use crate::pictures::variety::Appearance;
+use crate::results::seen;
+use crate::revisions::Revisions;
 
 pub mod grouping;
 
@@ -44,31 +45,31 @@ type Key = (String, String, Time, usize);
 
 /// The packs of the reports that were read lately.
 pub struct Doubts {
+    documents: DocumentStore,
+    revisions: Revisions,
     cache: Mutex<BTreeMap<Key, Packs>>,
     /// Held while packs are grouped, so that this takes at most one processor from reports.
     pub turn: Semaphore,
 }
 
-impl Default for Doubts {
-    fn default() -> Doubts {
+impl Doubts {
+    pub fn new(documents: &DocumentStore, revisions: &Revisions) -> Doubts {
         Doubts {
+            documents: documents.clone(),
+            revisions: revisions.clone(),
             cache: Mutex::default(),
             turn: Semaphore::new(1),
         }
     }
-}
 
-impl Doubts {
     /// The packs of an environment's latest visits.
-    pub async fn recent(&self, reports: &Reports, environment: &str) -> Result<Packs, RequestError> {
+    pub async fn recent(&self, environment: &str) -> Result<Packs, RequestError> {
         let (at, mut all) = (Time(u64::MAX), Packs::default());
-        let mut written = reports
-            .read(environment, ListReports::Before { at, limit: 0 })
-            .await?
-            .reports;
+        let query = ListReports::Before { at, limit: 0 };
+        let mut written = self.documents.read(environment, query).await?.reports;
         written.retain(|one| one.is_newest);
         for one in written.into_iter().take(VISITS_MAX) {
-            let packs = match self.of_visit(reports, environment, one).await {
+            let packs = match self.of_visit(environment, one).await {
                 // The visit has expired since it was listed.
                 Err(RequestError::Rejected(_)) => continue,
                 packs => packs?,
@@ -83,14 +84,9 @@ impl Doubts {
         Ok(all)
     }
 
-    async fn of_visit(
-        &self,
-        reports: &Reports,
-        environment: &str,
-        written: WrittenReport,
-    ) -> Result<Packs, RequestError> {
+    async fn of_visit(&self, environment: &str, written: WrittenReport) -> Result<Packs, RequestError> {
         let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        let kept = kept_photos(reports, environment, &written.visit).await?;
+        let kept = kept_photos(&self.documents, environment, &written.visit).await?;
         let key = (
             environment.to_owned(),
             written.visit.clone(),
@@ -100,8 +96,7 @@ impl Doubts {
         if let Some(packs) = cache().get(&key) {
             return Ok(packs.clone());
         }
-        let stored = reports.revision(environment, &written.visit, 0).await?;
-        let report = reports.on_thread(move || stored.parse()).await??;
+        let report = self.revisions.report(environment, &written.visit, 0).await?;
         let mut packs = Packs::default();
         for photo in &report.shelves {
             let facings = photo.shelf.iter().flat_map(|shelf| &shelf.facings);
@@ -109,7 +104,7 @@ impl Doubts {
             if !kept.contains(&photo.job) {
                 packs.without_photo += doubtful.into_iter().map(count).sum::<u32>();
             } else if !doubtful.is_empty() && packs.sightings.len() < OF_VISIT_MAX {
-                let seen = reports.seen(environment, photo.job, photo.task).await?;
+                let seen = seen(&self.documents, environment, photo.job, photo.task).await?;
                 let found = sightings(&report, photo, doubtful, &seen);
                 packs.sightings.extend(found.into_iter().map(Arc::new));
             }
@@ -125,12 +120,12 @@ impl Doubts {
 
 /// The jobs of those photos of a visit that are in the file store, so that people can see them and workers can cut them.
 pub async fn kept_photos(
-    reports: &Reports,
+    documents: &DocumentStore,
     environment: &str,
     visit: &str,
 ) -> Result<BTreeSet<u64>, RequestError> {
     let visit = visit.to_owned();
-    let photos = reports.read(environment, GetVisitPhotos { visit }).await?;
+    let photos = documents.read(environment, GetVisitPhotos { visit }).await?;
     let kept = photos.iter().filter(|one| one.photo.file().is_some());
     Ok(kept.map(|one| one.photo.job.0).collect())
 }
@@ -166,4 +161,26 @@ fn sightings(report: &Report, photo: &PhotoShelf, facings: Vec<&Facing>, seen: &
         });
     }
     all
+}
+
+/// A facing as lists show it.
+pub fn listed(report: &Report, photo: &PhotoShelf, facing: &Facing) -> v1::UnknownPack {
+    let (width, height) = photo
+        .shelf
+        .as_ref()
+        .map_or((0, 0), |shelf| (shelf.width, shelf.height));
+    v1::UnknownPack {
+        place: Some(v1::PackPlace {
+            visit: report.visit.clone(),
+            job: photo.job,
+            task: photo.task,
+            sides: <[i32; 4]>::from(facing.area).into(),
+        }),
+        store: report.store.store.clone(),
+        date: report.day.to_string(),
+        photo: photo.uri.clone(),
+        width,
+        height,
+        brand: facing.brand.clone().unwrap_or_default(),
+    }
 }

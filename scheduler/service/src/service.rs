@@ -2,22 +2,26 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join;
 use rebound_core::command::AuditedCall;
-use rebound_core::query::Freshness;
-use rebound_core::query::Query;
+use rebound_core::query::{Freshness, Query};
 use rebound_core::reply::RequestError;
 use rebound_core::types::ReplicaId;
 use rebound_core::write::Write;
 use rebound_ec2::identity::Certificates;
 use rebound_proto::v1;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::audit_queue::AuditQueue;
 use crate::authz::{Rule, allow};
 use crate::backend::{
-    Backend, Consistency, FileStore, Host, Load, MapBackend, Node, NodeError, ReportWork, Rolling, Users,
+    Backend, Consistency, FileStore, Host, Load, MapBackend, Node, NodeError, Receivers, Rolling, Users,
 };
+use crate::catalogues::Catalogues;
 use crate::context::{CallContext, Principal};
+use crate::daily::Daily;
+use crate::deliveries::Deliveries;
+use crate::documents::DocumentStore;
 use crate::error::ApiError;
 use crate::facts::Facts;
 use crate::galleries::Galleries;
@@ -25,8 +29,12 @@ use crate::identity::Identities;
 use crate::inventory::Inventories;
 use crate::map::LiveMap;
 use crate::pack_groups::Doubts;
+use crate::pictures::Pictures;
 use crate::reports::Reports;
+use crate::revisions::Revisions;
+use crate::threads::Threads;
 use crate::upload_memory::{FaultCache, StripBudget};
+use crate::webhooks::Webhooks;
 
 /// Maximum number of concurrent downloads of backups and flight recordings together. Each backup pins old data on the
 /// disk.
@@ -39,6 +47,15 @@ pub struct Service {
     pub(crate) rolling: Option<Arc<dyn Rolling>>,
     pub(crate) files: Arc<dyn FileStore>,
     pub(crate) users: Users,
+    pub(crate) receivers: Arc<dyn Receivers>,
+    pub(crate) documents: DocumentStore,
+    pub(crate) webhooks: Webhooks,
+    pub(crate) daily: Daily,
+    pub(crate) threads: Threads,
+    pub(crate) catalogues: Catalogues,
+    pub(crate) revisions: Revisions,
+    pub(crate) pictures: Pictures,
+    pub(crate) deliveries: Deliveries,
     pub(crate) reports: Reports,
     pub(crate) facts: Facts,
     pub(crate) galleries: Galleries,
@@ -56,52 +73,71 @@ pub struct Service {
 impl Service {
     /// Creates the service. With Amazon's `certificates`, it verifies on which machines agents run.
     pub fn new(backend: Backend, certificates: Option<Certificates>) -> Service {
-        let Backend {
-            node,
-            host,
-            rolling,
-            files,
-            account,
-            receivers,
-            users,
-        } = backend;
-        users.sign_on(host.clone());
-        let server = host.id().0;
-        let reports = Reports::new(node.clone(), host.clone(), receivers.clone());
+        backend.users.sign_on(backend.host.clone());
+        let documents = DocumentStore::new(backend.node.clone(), backend.host.id());
+        let webhooks = Webhooks {
+            documents: documents.clone(),
+            receivers: backend.receivers.clone(),
+        };
+        let daily = Daily {
+            documents: documents.clone(),
+            webhooks: webhooks.clone(),
+            receivers: backend.receivers.clone(),
+            host: backend.host.clone(),
+        };
+        let threads = Threads::new(std::thread::available_parallelism().map_or(1, usize::from));
+        let catalogues = Catalogues::new(&documents, &threads);
+        let revisions = Revisions::new(&documents, &threads);
+        let pictures = Pictures::new(&documents, &catalogues);
+        let deliveries = Deliveries {
+            documents: documents.clone(),
+            webhooks: webhooks.clone(),
+            receivers: backend.receivers.clone(),
+            daily: daily.clone(),
+            lanes: Default::default(),
+        };
         Service {
-            facts: Facts::new(server, reports.clone(), files.clone(), receivers),
-            map: Arc::new(LiveMap::new(node.clone())),
-            galleries: Galleries::new(node.clone(), server, reports.clone(), files.clone()),
-            inventories: Inventories::new(reports.clone(), files.clone(), account),
-            node,
-            host,
-            rolling,
-            files,
-            users,
-            reports,
+            reports: Reports {
+                documents: documents.clone(),
+                threads: threads.clone(),
+                catalogues: catalogues.clone(),
+                pictures: pictures.clone(),
+                revisions: revisions.clone(),
+                deliveries: deliveries.clone(),
+                shared: Default::default(),
+            },
+            facts: Facts::new(&backend, &documents, &threads, &catalogues, &revisions),
+            galleries: Galleries::new(&backend, &documents, &threads, &catalogues, &pictures),
+            doubts: Doubts::new(&documents, &revisions),
+            threads,
+            catalogues,
+            revisions,
+            pictures,
+            deliveries,
+            map: Arc::new(LiveMap::new(backend.node.clone())),
+            inventories: Inventories::new(documents.clone(), backend.files.clone(), backend.account),
+            node: backend.node,
+            host: backend.host,
+            rolling: backend.rolling,
+            files: backend.files,
+            receivers: backend.receivers,
+            users: backend.users,
+            documents,
+            webhooks,
+            daily,
             identities: certificates.map(Identities::new),
             strip_budget: StripBudget::default(),
             fault_cache: FaultCache::default(),
-            doubts: Doubts::default(),
             audit: AuditQueue::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }
     }
 
-    /// Makes and sends the reports that the node asks for. Runs until the node has ended.
-    pub fn make_reports(
-        &self,
-        work: mpsc::UnboundedReceiver<ReportWork>,
-    ) -> impl Future<Output = ()> + use<> {
-        self.reports.clone().run(work)
-    }
-
-    /// Makes the daily reports. Runs until the node has ended, which drops the sender of `leader`.
-    pub fn make_daily_reports(
-        &self,
-        leader: watch::Receiver<Option<ReplicaId>>,
-    ) -> impl Future<Output = ()> + use<> {
-        self.reports.clone().make_daily(self.host.id(), leader)
+    /// Whenever this server leads, makes the daily reports and keeps a copy of the inventory each day. `clock_rate` is the
+    /// speed of the cluster's clock.
+    pub async fn lead(self: Arc<Self>, clock_rate: u64, leader: watch::Receiver<Option<ReplicaId>>) {
+        let work = || join(self.daily.lead(), self.inventories.lead(clock_rate));
+        while_leading(self.host.id(), leader, work).await;
     }
 
     /// Takes and keeps the samples of the live map. Runs until the node has ended, which drops the sender of `leader`.
@@ -220,15 +256,24 @@ impl Service {
                 .await,
         )
     }
+}
 
-    /// Keeps a copy of the inventory each day whenever this server leads. `clock_rate` is the speed of the cluster's
-    /// clock. Runs until the node has ended, which drops the sender of `leader`.
-    pub fn keep_inventories(
-        &self,
-        clock_rate: u64,
-        leader: watch::Receiver<Option<ReplicaId>>,
-    ) -> impl Future<Output = ()> + use<> {
-        self.inventories.clone().run(self.host.id(), clock_rate, leader)
+/// Starts endless `work` whenever the server `own` begins to lead, and drops it when that ends. Runs until the node has
+/// ended, which drops the sender of `leader`.
+pub async fn while_leading<F: Future>(
+    own: ReplicaId,
+    mut leader: watch::Receiver<Option<ReplicaId>>,
+    work: impl Fn() -> F,
+) {
+    loop {
+        let leads = *leader.borrow_and_update() == Some(own);
+        tokio::select! {
+            biased;
+            changed = leader.changed() => if changed.is_err() {
+                return;
+            },
+            _ = work(), if leads => {}
+        }
     }
 }
 

@@ -1,8 +1,7 @@
-//! The calls about catalogues, visits, reports, the rep's answers, learnt pictures and webhooks. `reports` does the work.
+//! The calls about catalogues, visits, reports, the rep's answers, learnt pictures and webhooks.
 
 use std::collections::BTreeMap;
 
-use futures_util::StreamExt as _;
 use rebound_core::command::{Finish, Part};
 use rebound_core::limits::LIST_MAX;
 use rebound_core::query::{GetDocument, GetUpload, ListReports, ListRevisions};
@@ -12,34 +11,32 @@ use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Time;
 use rebound_proto::v1;
 use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::pack::{pack, unpack};
 use rebound_shelf::report::Language;
-use rebound_shelf::visit::Verdict;
 
 use crate::authz::{OPERATE, READ, READ_REPORT, READ_VISIT, SUBMIT, VISIT, allow};
-use crate::backend::{Consistency, Digest, Name};
+use crate::backend::Consistency;
 use crate::call::calls;
 use crate::context::CallContext;
 use crate::error::ApiError;
-use crate::reports::Made;
-use crate::reports::answers::RepAnswer;
-use crate::reports::learnt::Learnt;
+use crate::pictures::Learnt;
+use crate::revisions::Made;
 use crate::service::Service;
 
+mod answers;
 mod packs;
 mod search;
+mod unknown_packs;
 mod visits;
 mod webhooks;
 
-use packs::{name_pack, name_packs, pack_groups, unknown_packs};
+use answers::answer;
+use packs::{name_pack, name_packs, pack_groups};
 use search::{products, stores};
+use unknown_packs::unknown_packs;
 pub(crate) use visits::job_of_visit;
 use visits::{add_photos, close_visit, get_visit, open_visit, reference, visits, watch_visit};
 use webhooks::{set_webhook, test_webhook, webhook};
-
-/// Longest remark of a rep, in bytes.
-const NOTE_BYTES_MAX: usize = 1_000;
-/// Largest crop that comes with an answer, in bytes.
-const CROP_BYTES_MAX: usize = 1 << 20;
 
 calls! {
     /// The calls about shelves.
@@ -75,7 +72,7 @@ async fn prepare_import(
     call: &CallContext,
     _: v1::PrepareImportRequest,
 ) -> Result<v1::PrepareImportReply, ApiError> {
-    let revision = service.reports.catalogue_revision(call.environment()).await?;
+    let revision = service.documents.newest(call.environment(), CATALOGUE).await?;
     Ok(v1::PrepareImportReply { revision })
 }
 
@@ -106,8 +103,8 @@ async fn write_catalogue(
     let written = service.write(call, request.timeout_us, part).await?;
     if is_last {
         service
-            .reports
-            .expect_catalogue(call.environment(), written.revision);
+            .catalogues
+            .prepare_soon(call.environment(), written.revision);
     }
     Ok(v1::WriteCatalogueReply {
         upload: written.upload,
@@ -137,8 +134,7 @@ async fn check_catalogue(
             .content;
     }
     content.extend_from_slice(&last.content);
-    let checked = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&content)).await;
-    let checked = checked.map_err(|_| RequestError::Unknown)?;
+    let checked = service.threads.run(move || unpack(&content)).await?;
     checked.map_err(|why| ApiError::invalid("content", format!("is not a catalogue: {why}")))
 }
 
@@ -148,15 +144,26 @@ async fn keep_pack_shots(
     service: &Service,
     call: &CallContext,
     last: &v1::WriteCatalogueRequest,
-    new: Catalogue,
+    mut new: Catalogue,
 ) -> Result<Option<u64>, RequestError> {
     let note: serde_json::Value = serde_json::from_str(&last.note).unwrap_or_default();
     let knows_pictures = new.picture_count() > 0 || note.get("pictures").is_some();
     if knows_pictures || last.after == 0 {
         return Ok(None);
     }
-    let (reports, environment) = (&service.reports, call.environment());
-    let Some(content) = reports.with_pack_shots(environment, last.after, new).await? else {
+    let environment = call.environment();
+    let Some(found) = service.documents.open(environment, CATALOGUE, last.after).await? else {
+        return Ok(None);
+    };
+    let with_pack_shots = move || {
+        let old = unpack(&found.content).ok()?;
+        for product in &mut new.products {
+            let before = old.product(&product.sku);
+            product.pictures = before.map(|one| one.pictures.clone()).unwrap_or_default();
+        }
+        (new.picture_count() > 0).then(|| pack(&new))
+    };
+    let Some(content) = service.threads.run(with_pack_shots).await? else {
         return Ok(None);
     };
     let finish = Finish {
@@ -164,9 +171,11 @@ async fn keep_pack_shots(
         ..Finish::default()
     };
     let by = call.caller();
-    let written = reports.put_for(&by, CATALOGUE, last.after, content, finish);
+    let written = service
+        .documents
+        .put_for(&by, CATALOGUE, last.after, content, finish);
     let revision = written.await?;
-    reports.expect_catalogue(environment, revision);
+    service.catalogues.prepare_soon(environment, revision);
     Ok(Some(revision))
 }
 
@@ -219,12 +228,13 @@ async fn report(
     }
     let visit = reference(request.visit, request.by_id);
     let view = service.visit(call, request.timeout_us, visit).await?;
+    let (revisions, id) = (&service.revisions, &view.row.id);
     let made = match request.revision {
         0 => reports.current(environment, &view, request.refresh).await?,
-        revision => reports.revision(environment, &view.row.id, revision).await?,
+        revision => revisions.get(environment, id, revision).await?,
     };
     let Made { revision, json } = match Language::of_code(&request.language) {
-        Some(language) => made.translated(language).await?,
+        Some(language) => revisions.translate(environment, id, made, language).await?,
         None if request.language.is_empty() => made,
         None => return Err(ApiError::invalid("language", "must be en or de")),
     };
@@ -255,30 +265,6 @@ async fn report_feed(
     })
 }
 
-async fn answer(
-    service: &Service,
-    call: &CallContext,
-    request: v1::AnswerRequest,
-) -> Result<v1::AnswerReply, ApiError> {
-    let (visit, crop) = (
-        reference(request.visit.clone(), request.by_id),
-        request.crop.clone(),
-    );
-    let timeout_us = request.timeout_us;
-    let mut said = said(request)?;
-    let visit = reference(service.visit(call, timeout_us, visit).await?.row.id, true);
-    if !crop.is_empty() {
-        let name = Name::new(call.environment(), Digest::of(&crop))?;
-        let content = futures_util::stream::iter([Ok(crop)]).boxed();
-        service.files.put_for_client(&name, content).await?;
-        said.crop = Some(name.digest.to_string());
-    }
-    let learnt = service.reports.answer(&call.caller(), visit, said).await?;
-    Ok(v1::AnswerReply {
-        learnt: learnt.unwrap_or_default(),
-    })
-}
-
 async fn pictures(
     service: &Service,
     call: &CallContext,
@@ -286,7 +272,7 @@ async fn pictures(
 ) -> Result<v1::PicturesReply, ApiError> {
     let (after, environment) = (request.after, call.environment());
     let (all, unusable) = tokio::try_join!(
-        service.reports.learnt(environment),
+        service.pictures.learnt(environment),
         service.galleries.unusable(environment)
     )?;
     let unusable: BTreeMap<String, String> = unusable.into_iter().collect();
@@ -310,7 +296,7 @@ async fn remove_pictures(
         return Err(ApiError::invalid("ids", format!("must be at most {LIST_MAX}")));
     }
     service
-        .reports
+        .pictures
         .remove_learnt(&call.caller(), &request.ids)
         .await?;
     Ok(v1::RemovePicturesReply {})
@@ -331,37 +317,6 @@ fn revision(number: u64, one: &Document) -> v1::Revision {
         bytes: one.bytes,
         note: one.note.clone(),
     }
-}
-
-/// Checks an answer as far as that needs no report.
-fn said(wire: v1::AnswerRequest) -> Result<RepAnswer, CommandError> {
-    let verdict = Verdict::named(&wire.verdict);
-    let verdict =
-        verdict.ok_or_else(|| invalid("verdict", "must be done, not-possible, wrong, yes or no"))?;
-    if wire.note.len() > NOTE_BYTES_MAX {
-        return Err(invalid(
-            "note",
-            format!("must have at most {NOTE_BYTES_MAX} bytes"),
-        ));
-    }
-    if !wire.crop.is_empty() {
-        let is_picture = wire.crop.starts_with(b"\xff\xd8\xff") || wire.crop.starts_with(b"\x89PNG");
-        if !is_picture || wire.crop.len() > CROP_BYTES_MAX {
-            let why = format!("must be a JPEG or PNG of at most {CROP_BYTES_MAX} bytes");
-            return Err(invalid("crop", why));
-        }
-        if wire.place == 0 {
-            return Err(invalid("crop", "needs a place"));
-        }
-    }
-    Ok(RepAnswer {
-        id: wire.action,
-        verdict,
-        note: wire.note,
-        place: (wire.place > 0).then_some(wire.place),
-        revision: wire.revision,
-        crop: None,
-    })
 }
 
 /// `unusable` says why workers could not use the files with these digests.

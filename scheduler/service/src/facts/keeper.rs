@@ -1,4 +1,4 @@
-//! The leader's care of facts. Start with [`Facts::run`].
+//! The leader's care of facts. Start with [`Facts::lead`].
 //!
 //! It stores a file, then names it in its day's list, and then notes its progress. A leader that dies between two steps
 //! leaves a file that the sweep deletes, or reports that the next leader takes in again. Their rows then replace
@@ -9,15 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::civil::Date;
-use rebound_core::state::visits::{CATALOGUE, REPORT};
-use rebound_core::types::ReplicaId;
+use rebound_core::state::visits::REPORT;
 use rebound_insight::{Builder, Day, InsightError, Table, export, files_to_merge};
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::report::Report;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{DayFiles, Days, Facts, Stored, blocking};
+use super::{DayFiles, Days, Facts, Stored};
 use crate::error::{ApiError, ErrorCode};
 
 /// Shortest pause between two rounds.
@@ -40,26 +38,15 @@ struct Known {
 }
 
 impl Facts {
-    pub(crate) async fn run(self, own: ReplicaId, days: u32, mut leader: watch::Receiver<Option<ReplicaId>>) {
-        loop {
-            let leads = *leader.borrow_and_update() == Some(own);
-            tokio::select! {
-                () = self.lead(days), if leads => {}
-                changed = leader.changed() => if changed.is_err() {
-                    return;
-                },
-            }
-        }
-    }
-
-    async fn lead(&self, days: u32) {
+    /// Keeps the facts of the last `days` days up to date. This server must lead.
+    pub(crate) async fn lead(&self, days: u32) {
         // The environments that have new reports, and those whose days are to be closed.
         let (mut new, mut to_close) = (BTreeSet::new(), BTreeSet::new());
         let (mut all_at, mut pause) = (Instant::now(), PAUSE);
         loop {
             tokio::time::sleep(pause).await;
             let began = Instant::now();
-            new.append(&mut self.reports.take_stored());
+            new.append(&mut self.revisions.take_stored());
             if new.is_empty() && to_close.is_empty() && began < all_at {
                 pause = PAUSE;
                 continue;
@@ -179,7 +166,7 @@ impl Facts {
         known: &mut Option<Known>,
     ) -> Result<Option<Report>, ApiError> {
         let Some(found) = self
-            .reports
+            .documents
             .open(environment, &format!("{REPORT}{visit}"), 0)
             .await?
         else {
@@ -188,7 +175,7 @@ impl Facts {
         let parse = move || {
             Ok::<Report, std::io::Error>(serde_json::from_slice(&zstd::decode_all(&found.content[..])?)?)
         };
-        let mut report = match blocking(move || Ok(parse())).await? {
+        let mut report = match self.compute(move || Ok(parse())).await? {
             Ok(report) => report,
             Err(why) => {
                 failed(
@@ -207,7 +194,7 @@ impl Facts {
             _ => known.insert(self.catalogue(environment, report.catalogue).await?),
         };
         let (catalogue, is_own) = (known.catalogue.clone(), known.is_own);
-        blocking(move || {
+        self.compute(move || {
             report.add_assortment(&catalogue, is_own);
             Ok(Some(report))
         })
@@ -215,24 +202,22 @@ impl Facts {
     }
 
     async fn catalogue(&self, environment: &str, revision: u64) -> Result<Known, ApiError> {
-        let mut found = self.reports.open(environment, CATALOGUE, revision).await?;
+        let mut found = self.catalogues.open(environment, revision).await?;
         let is_own = found.is_some();
         if !is_own {
-            found = self.reports.open(environment, CATALOGUE, 0).await?;
+            found = self.catalogues.open(environment, 0).await?;
         }
-        let catalogue =
-            blocking(move || Ok(found.and_then(|found| rebound_shelf::pack::unpack(&found.content).ok())));
         Ok(Known {
             revision,
             is_own,
-            catalogue: Arc::new(catalogue.await?.unwrap_or_default()),
+            catalogue: Arc::new(found.unwrap_or_default()),
         })
     }
 
     /// Stores new visits, and returns the day's next list.
     async fn append(&self, environment: &str, date: Date, builder: Builder) -> Result<DayFiles, ApiError> {
         let mut day = self.day(environment, date).await?;
-        let new = blocking(move || builder.finish()).await?;
+        let new = self.compute(move || builder.finish()).await?;
         let sizes: Vec<_> = day
             .files
             .iter()
@@ -258,7 +243,7 @@ impl Facts {
 
     async fn merge(&self, environment: &str, files: Vec<Vec<u8>>) -> Result<Vec<Stored>, ApiError> {
         let mut stored = Vec::new();
-        for file in blocking(move || Day::open(&files)?.merge()).await? {
+        for file in self.compute(move || Day::open(&files)?.merge()).await? {
             stored.push(self.put(environment, file).await?);
         }
         Ok(stored)
@@ -267,7 +252,7 @@ impl Facts {
     /// Writes a day's tables into the bucket.
     async fn copy(&self, environment: &str, date: Date, files: &[Stored]) -> Result<(), ApiError> {
         let files = self.fetch(environment, date, files).await?;
-        let tables = blocking(move || {
+        let tables = self.compute(move || {
             let day = Day::open(&files)?;
             let tables = Table::ALL.into_iter().map(|table| export::parquet(&day, table));
             tables.collect::<Result<Vec<_>, InsightError>>()

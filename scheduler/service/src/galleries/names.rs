@@ -36,11 +36,11 @@ impl Galleries {
         };
         self.check_stored(&key.0, &pointer.gallery).await?;
         let covers = self.node.status().status.applied;
-        let version = self.reports.pictures_version(&key.0).await?;
+        let version = self.pictures.version(&key.0).await?;
         if !pointer.basis.is_current(version) || !self.lease(key, claim, covers) {
             return Ok(None);
         }
-        let (mut pictures, crops) = orders(self.reports.pictures(&key.0).await?);
+        let (mut pictures, crops) = orders(self.pictures.used(&key.0).await?);
         pictures.extend(self.names(&key.0, pictures.len()).await?);
         Ok(Some(v1::BuildGallery {
             basis: Basis::of(version, &pictures, crops.is_empty()).to_json().into(),
@@ -58,11 +58,9 @@ impl Galleries {
         environment: &str,
         pictures: usize,
     ) -> Result<Vec<v1::GalleryPicture>, RequestError> {
-        let revision = self.reports.catalogue_revision(environment).await?;
-        let index = self.reports.index(environment, revision).await?;
-        self.reports
-            .on_thread(move || names(index.catalogue(), pictures))
-            .await
+        let index = self.catalogues.newest_index(environment).await?;
+        let names = self.threads.in_turn(move || names(index.catalogue(), pictures));
+        Ok(names.await?)
     }
 }
 

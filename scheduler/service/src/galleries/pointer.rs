@@ -2,7 +2,6 @@
 
 use prost::Message as _;
 use rebound_core::command::Finish;
-use rebound_core::query::ListDocuments;
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;
@@ -31,7 +30,7 @@ const PROBLEMS_LOGGED: usize = 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Basis {
-    /// See [`Reports::pictures_version`](crate::reports::Reports::pictures_version).
+    /// See [`Pictures::version`](crate::pictures::Pictures::version).
     version: u64,
     /// A hash of the list. An import that changes only prices changes the version, but not this.
     list: String,
@@ -79,7 +78,7 @@ impl Galleries {
     }
 
     async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, RequestError> {
-        let Some(found) = self.reports.open(environment, name, 0).await? else {
+        let Some(found) = self.documents.open(environment, name, 0).await? else {
             return Ok(None);
         };
         let basis = serde_json::from_str(&found.document.note).ok();
@@ -129,8 +128,8 @@ impl Galleries {
         };
         let name = document(key);
         let written = self
-            .reports
-            .put(&key.0, &self.actor, &name, after, gallery.encode_to_vec(), finish);
+            .documents
+            .put(&key.0, &name, after, gallery.encode_to_vec(), finish);
         written.await.map(drop)
     }
 
@@ -225,28 +224,13 @@ impl Galleries {
 
     /// An environment's newest gallery for each version of a recogniser, the newest first. This server must lead.
     pub async fn list(&self, environment: &str) -> Result<Vec<v1::Gallery>, RequestError> {
-        let (mut all, mut after) = (Vec::new(), String::new());
-        loop {
-            let query = ListDocuments {
-                prefix: GALLERY.to_owned(),
-                after: after.clone(),
-                limit: 0,
-                unsent: false,
-            };
-            let page = self.reports.read(environment, query).await?;
-            if page.is_empty() {
-                all.sort_by_key(|gallery: &v1::Gallery| std::cmp::Reverse(gallery.at_us));
-                return Ok(all);
-            }
-            for (name, ..) in page {
-                let gallery = self
-                    .open(environment, &name)
-                    .await?
-                    .map(|pointer| pointer.gallery);
-                all.extend(gallery.filter(|gallery| !gallery.digest.is_empty()));
-                after = name;
-            }
+        let mut all: Vec<v1::Gallery> = Vec::new();
+        for (name, ..) in self.documents.list(environment, GALLERY).await? {
+            let gallery = self.open(environment, &name).await?.map(|one| one.gallery);
+            all.extend(gallery.filter(|gallery| !gallery.digest.is_empty()));
         }
+        all.sort_by_key(|gallery| std::cmp::Reverse(gallery.at_us));
+        Ok(all)
     }
 
     /// The pictures that the environment's newest gallery lacks: each digest with the reason.

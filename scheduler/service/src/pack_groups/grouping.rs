@@ -7,8 +7,8 @@ use rebound_proto::v1;
 use rebound_shelf::look::Look;
 use rebound_shelf::seen::Match;
 
-use crate::reports::unknown_packs::PackKey;
-use crate::reports::variety::{Appearance, CROPS_MAX, varied};
+use crate::pictures::PackKey;
+use crate::pictures::variety::{Appearance, CROPS_MAX, varied};
 
 /// The unknown or doubtful packs of one photo that share a look. The best of them stands for all.
 #[derive(Default)]
@@ -90,7 +90,7 @@ impl Group<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::reports::variety::tests::appearance;
+    use crate::pictures::variety::tests::appearance;
 
     /// Its photo's width tells its shift.
     fn sighting(design: usize, shift: usize, packs: u32) -> Sighting {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rebound_core::reply::RequestError;
 use tokio::sync::OnceCell;
 
-use super::Made;
+use crate::revisions::Made;
 
 /// Maximum number of visits whose reports are kept.
 const VISITS_MAX: usize = 256;
@@ -22,9 +22,9 @@ struct Entry {
     report: Arc<OnceCell<Made>>,
 }
 
-/// The kept reports, the least recently used first. Clones share them.
-#[derive(Clone, Default)]
-pub(super) struct SharedReports(Arc<Mutex<VecDeque<Entry>>>);
+/// The kept reports, the least recently used first.
+#[derive(Default)]
+pub struct SharedReports(Mutex<VecDeque<Entry>>);
 
 impl SharedReports {
     /// The report of this version of a visit. `make` runs only if nobody else has made it, or is about to.

@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use rebound_core::types::Time;
 use rebound_proto::{UploadUri, v1};
 use rebound_shelf::catalogue::Catalogue;
 
 use super::search::product;
+use super::unknown_packs::lesson;
 use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::pack_groups::grouping::{Group, groups};
 use crate::pack_groups::{Packs, kept_photos};
-use crate::reports::learnt::Learnt;
-use crate::reports::unknown_packs::key;
-use crate::reports::variety::CROPS_MAX;
+use crate::pictures::variety::CROPS_MAX;
+use crate::pictures::{Learnt, key};
 use crate::service::Service;
 
 /// Maximum number of groups in a reply.
@@ -21,37 +20,24 @@ const GROUPS_MAX: usize = 200;
 /// Maximum number of products that are proposed for a group.
 const CANDIDATES_MAX: usize = 4;
 
-pub(super) async fn unknown_packs(
-    service: &Service,
-    call: &CallContext,
-    request: v1::UnknownPacksRequest,
-) -> Result<v1::UnknownPacksReply, ApiError> {
-    let before = match request.before_us {
-        0 => Time(u64::MAX),
-        us => Time(us),
-    };
-    Ok(service.reports.unknown_packs(call.environment(), before).await?)
-}
-
 pub(super) async fn pack_groups(
     service: &Service,
     call: &CallContext,
     request: v1::PackGroupsRequest,
 ) -> Result<v1::PackGroupsReply, ApiError> {
-    let (reports, environment) = (&service.reports, call.environment());
+    let environment = call.environment();
     let limit = match request.limit {
         0 => GROUPS_MAX,
         limit => GROUPS_MAX.min(limit as usize),
     };
-    let (packs, learnt, revision) = tokio::try_join!(
-        service.doubts.recent(reports, environment),
-        reports.all_learnt(environment),
-        reports.catalogue_revision(environment)
+    let (packs, learnt, index) = tokio::try_join!(
+        service.doubts.recent(environment),
+        service.pictures.all_learnt(environment),
+        service.catalogues.newest_index(environment)
     )?;
-    let index = reports.index(environment, revision).await?;
     let _turn = service.doubts.turn.acquire().await;
     let group = move || open_groups(&packs, learnt, index.catalogue(), limit);
-    Ok(reports.on_thread(group).await?)
+    Ok(service.threads.in_turn(group).await?)
 }
 
 /// The groups that still need an answer. If a crop could not be cut out, the other packs of its group do again.
@@ -92,10 +78,10 @@ pub(super) async fn name_pack(
     call: &CallContext,
     request: v1::NamePackRequest,
 ) -> Result<v1::NamePackReply, ApiError> {
-    let (reports, by, place) = (&service.reports, call.caller(), request.place.unwrap_or_default());
-    let new = reports.lesson(&by, place, Some(&request.sku)).await?;
+    let (by, place) = (call.caller(), request.place.unwrap_or_default());
+    let new = lesson(service, &by, place, Some(&request.sku)).await?;
     let learnt = new.id.clone();
-    reports.name_packs(&by, &[new]).await?;
+    service.pictures.name_packs(&by, &[new]).await?;
     Ok(v1::NamePackReply { learnt })
 }
 
@@ -114,17 +100,17 @@ pub(super) async fn name_packs(
             "must be set, or else not_in_catalogue, but not both",
         ));
     }
-    let (reports, by, mut new) = (&service.reports, call.caller(), Vec::new());
+    let (by, mut new) = (call.caller(), Vec::new());
     for place in request.places {
-        let one = reports.lesson(&by, place, sku).await?;
-        let kept = kept_photos(reports, call.environment(), &one.visit).await?;
+        let one = lesson(service, &by, place, sku).await?;
+        let kept = kept_photos(&service.documents, call.environment(), &one.visit).await?;
         if UploadUri::parse(&one.pack.uri).is_some() && !kept.contains(&one.pack.job) {
             let why = format!("has a pack of visit {} whose photo is deleted", one.visit);
             return Err(ApiError::invalid("places", why));
         }
         new.push(one);
     }
-    reports.name_packs(&by, &new).await?;
+    service.pictures.name_packs(&by, &new).await?;
     let learnt = new.into_iter().map(|one| one.id).collect();
     Ok(v1::NamePacksReply { learnt })
 }

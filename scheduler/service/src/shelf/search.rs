@@ -1,7 +1,6 @@
 //! The calls that search the stores and the products of the newest catalogue.
 
 use rebound_core::limits::LIST_MAX;
-use rebound_core::reply::RequestError;
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, Product, Store};
 
@@ -81,11 +80,9 @@ async fn search<R: Send + 'static>(
         let why = format!("must have at most {SEARCH_BYTES_MAX} bytes");
         return Err(ApiError::invalid("search", why));
     }
-    let (reports, environment) = (&service.reports, call.environment());
-    let revision = reports.catalogue_revision(environment).await?;
-    let index = reports.index(environment, revision).await?;
-    let found = tokio::task::spawn_blocking(move || find(index.catalogue(), &request)).await;
-    Ok(found.map_err(|_| RequestError::Unknown)?)
+    let index = service.catalogues.newest_index(call.environment()).await?;
+    let found = service.threads.run(move || find(index.catalogue(), &request));
+    Ok(found.await?)
 }
 
 /// The items whose `texts` have all words of the search, and `after` for the next page. The first text is the number by

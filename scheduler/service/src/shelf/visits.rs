@@ -12,6 +12,7 @@ use rebound_core::state::visits::{
 };
 use rebound_core::types::JobId;
 use rebound_proto::v1;
+use rebound_shelf::report::is_unknown_store;
 use rebound_shelf::visit::short_name;
 
 use crate::context::CallContext;
@@ -249,11 +250,10 @@ async fn describe(
 }
 
 async fn reply(service: &Service, call: &CallContext, view: VisitView) -> Result<v1::VisitReply, ApiError> {
+    let index = service.catalogues.index(call.environment(), view.catalogue());
+    let index = index.await?;
     Ok(v1::VisitReply {
-        unknown_store: service
-            .reports
-            .is_store_unknown(call.environment(), &view)
-            .await?,
+        unknown_store: is_unknown_store(&view.row.record.store, index.catalogue()),
         version: view.version,
         photos: view.photos(),
         recogniser: view.recogniser,

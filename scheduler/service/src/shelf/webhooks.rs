@@ -10,10 +10,10 @@ use rebound_proto::v1;
 use super::invalid;
 use crate::authz::{OPERATE, allow};
 use crate::context::CallContext;
+use crate::deliveries::lanes::{LastError, Receiver};
 use crate::error::ApiError;
-use crate::reports::lanes::{LastError, Receiver};
-use crate::reports::webhook::Webhook;
 use crate::service::Service;
+use crate::webhooks::Webhook;
 
 /// Longest key that a client may choose for signing calls to its webhook, in bytes.
 const KEY_BYTES_MAX: usize = 256;
@@ -23,8 +23,8 @@ pub(super) async fn webhook(
     call: &CallContext,
     request: v1::WebhookRequest,
 ) -> Result<v1::WebhookReply, ApiError> {
-    let (reports, environment) = (&service.reports, call.environment());
-    let webhook = reports.hook(environment).await?;
+    let (webhooks, environment) = (&service.webhooks, call.environment());
+    let webhook = webhooks.get(environment).await?;
     let query = ListDocuments {
         prefix: REPORT.to_owned(),
         after: String::new(),
@@ -32,7 +32,8 @@ pub(super) async fn webhook(
         unsent: true,
     };
     let unsent = service.view(call, request.timeout_us, query).await?;
-    let errors = [Receiver::Webhook, Receiver::Bucket].map(|to| reports.last_error(environment, to));
+    let lanes = &service.deliveries.lanes;
+    let errors = [Receiver::Webhook, Receiver::Bucket].map(|to| lanes.get(environment, to).last_error());
     Ok(v1::WebhookReply {
         deliveries: unsent.into_iter().map(delivery).collect(),
         ..shown(call, webhook, errors)
@@ -75,7 +76,7 @@ pub(super) async fn set_webhook(
     request: v1::SetWebhookRequest,
 ) -> Result<v1::SetWebhookReply, ApiError> {
     let v1::SetWebhookRequest { url, key, .. } = request;
-    let reports = &service.reports;
+    let (webhooks, environment) = (&service.webhooks, call.environment());
     if key.len() > KEY_BYTES_MAX {
         return Err(ApiError::invalid(
             "key",
@@ -84,10 +85,13 @@ pub(super) async fn set_webhook(
     }
     let mut hook = None;
     if !url.is_empty() {
-        reports.check_hook(&url).map_err(|why| invalid("url", why))?;
-        hook = Some(Webhook::new(url, key, reports.hook(call.environment()).await?));
+        service.receivers.check(&url).map_err(|why| invalid("url", why))?;
+        hook = Some(Webhook::new(url, key, webhooks.get(environment).await?));
     }
-    reports.set_hook(&call.caller(), hook.as_ref()).await?;
+    webhooks.set(&call.caller(), hook.as_ref()).await?;
+    // Reports that wait are tried again at once.
+    let lanes = &service.deliveries.lanes;
+    lanes.get(environment, Receiver::Webhook).reset();
     let key = hook.map(|hook| hook.key).unwrap_or_default();
     Ok(v1::SetWebhookReply { key })
 }
@@ -97,13 +101,13 @@ pub(super) async fn test_webhook(
     call: &CallContext,
     _: v1::TestWebhookRequest,
 ) -> Result<v1::TestWebhookReply, ApiError> {
-    let (reports, environment) = (&service.reports, call.environment());
+    let (webhooks, environment) = (&service.webhooks, call.environment());
     let what = "webhook".to_owned();
-    let hook = reports
-        .hook(environment)
+    let hook = webhooks
+        .get(environment)
         .await?
         .ok_or(CommandError::Missing { what })?;
-    let (ok, answer) = match reports.test_hook(environment, &hook).await {
+    let (ok, answer) = match webhooks.test(environment, &hook).await {
         Ok(answer) if hook.disabled => (
             false,
             format!("{answer}, but the webhook is disabled until it is set again"),

@@ -17,7 +17,7 @@ use rebound_strip::{Format, HEAD_BYTES};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
-use crate::backend::{Consistency, Digest, FileError, Name, Spool};
+use crate::backend::{Consistency, Digest, Name, Spool};
 use crate::context::CallContext;
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
@@ -144,14 +144,11 @@ async fn strip_and_put(
     };
     let sent = spool.read().await?;
     // The thread goes on if the caller leaves, so it must hold the share.
-    let stripped = tokio::task::spawn_blocking(move || {
+    let stripped = service.threads.run(move || {
         let stripped = rebound_strip::strip(&sent)?;
         Ok((Digest::of(&stripped), Bytes::from(stripped), share))
     });
-    let stripped = stripped
-        .await
-        .map_err(|error| FileError::Unavailable(error.to_string()))?;
-    let (digest, content, _share) = stripped.map_err(refuse)?;
+    let (digest, content, _share) = stripped.await?.map_err(refuse)?;
     let (usage, _) = service
         .node
         .read(call.origin(0), Consistency::Stale, GetUploadUsage)

@@ -2,13 +2,14 @@
 //!
 //! A photo is judged by itself, as soon as it is read. That needs no report, and is done once for each photo.
 
-use rebound_core::query::{GetVisitPhotos, PhotoView, TaskState, VisitView};
+use rebound_core::query::{GetResults, GetVisitPhotos, PhotoView, TaskState, VisitView};
 use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::Presence;
 use rebound_core::types::JobId;
 use rebound_proto::v1;
 use rebound_proto::v1::visit_photo::State;
 use rebound_shelf::report::Language;
+use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Fault;
 
 use crate::context::CallContext;
@@ -60,7 +61,10 @@ pub(super) async fn of(
             },
         };
         let language = match asked {
-            None if !faults.is_empty() => service.reports.language(environment, view.catalogue()).await?,
+            None if !faults.is_empty() => {
+                let index = service.catalogues.index(environment, view.catalogue()).await?;
+                index.catalogue().language
+            }
             _ => asked.unwrap_or_default(),
         };
         let reasons: Vec<_> = faults.iter().copied().map(language.texts().fault).collect();
@@ -102,11 +106,37 @@ async fn verdict(
     if let Some(known) = service.fault_cache.lock().get(&(job, catalogue)) {
         return Ok(known.clone());
     }
-    let verdict = service.reports.faults(environment, job, catalogue).await?;
+    let verdict = judge(service, environment, job, catalogue).await?;
     let mut cache = service.fault_cache.lock();
     if cache.len() >= CACHED_MAX {
         cache.pop_first();
     }
     cache.insert((job, catalogue), verdict.clone());
     Ok(verdict)
+}
+
+/// Why the only photo of a job that has ended should be taken again, or else why it has no usable result.
+async fn judge(
+    service: &Service,
+    environment: &str,
+    job: JobId,
+    catalogue: u64,
+) -> Result<Verdict, RequestError> {
+    let query = GetResults {
+        job,
+        first: 0,
+        limit: 1,
+    };
+    let Some((_, _, result)) = service.documents.load(environment, query).await?.results.pop() else {
+        return Ok(Err("cancelled".to_owned()));
+    };
+    if result.cause.is_some() {
+        return Ok(Err(String::from_utf8_lossy(&result.output.plain()).into_owned()));
+    }
+    let index = service.catalogues.index(environment, catalogue).await?;
+    let read = move || -> Verdict {
+        let seen = Recognised::parse(&result.output.plain()).map_err(|why| why.to_string())?;
+        Ok(rebound_shelf::read::shelf(&seen, &index).faults)
+    };
+    Ok(service.threads.in_turn(read).await?)
 }

@@ -8,7 +8,7 @@ use rebound_proto::{UploadUri, v1};
 use super::kept_file;
 use crate::backend::{Consistency, Name, Origin, Parts};
 use crate::error::{ApiError, unclaimed};
-use crate::reports::learnt::Source;
+use crate::pictures::Source;
 use crate::service::Service;
 
 /// The photo with this URI in the environment of the claim. Any server answers, from the entries that it has applied.
@@ -55,7 +55,7 @@ pub(crate) async fn photo_for_worker(
 /// Fails unless a learnt picture of the claim's environment is still to be cut from this photo. This server must lead.
 pub(crate) async fn may_cut(service: &Service, claim: &v1::Claim, photo: &str) -> Result<(), ApiError> {
     let environment = service.galleries.environment(claim).await.map_err(unclaimed)?;
-    let mut pictures = service.reports.pictures(&environment).await?.into_iter();
+    let mut pictures = service.pictures.used(&environment).await?.into_iter();
     if pictures.any(|one| matches!(one.source, Source::Uncut { uri, .. } if uri == photo)) {
         Ok(())
     } else {

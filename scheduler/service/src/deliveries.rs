@@ -1,25 +1,28 @@
 //! Sends reports to their receivers outside the cluster: a bucket in S3, and the environment's webhook. Start with
-//! [`Reports::deliver`].
+//! [`Deliveries::deliver`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rebound_core::command::Sent;
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
+use rebound_core::write::DocumentSent;
 
-use super::lanes::{LastError, Receiver};
-use super::webhook::Message;
-use super::{DAILY, Reports};
-use crate::backend::{SendError, wall_us};
+use crate::backend::{Receivers, SendError, wall_us};
+use crate::daily::{DAILY, Daily};
+use crate::documents::DocumentStore;
+use crate::pauses::pauses;
+use crate::webhooks::{Message, Webhooks};
 
-/// Shortest and longest pause between two attempts to deliver a report. The pause doubles after each attempt.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(900));
+pub mod lanes;
+
+use lanes::{Lanes, Receiver};
+
 /// Delivery is given up if the receiver has not accepted a report this long after the report was written.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 3600);
 /// A leader tries for at least this long: the report's day may have passed while the servers slept.
 const TRY_AT_LEAST: Duration = Duration::from_secs(3600);
-pub(super) const DISABLED: &str =
-    "the receiver answered 410 Gone, so the webhook is disabled until it is set again";
 
 /// A revision of a report that must be sent.
 #[derive(Clone, Copy)]
@@ -41,17 +44,27 @@ enum Attempt {
     },
 }
 
-impl Reports {
-    /// The last failure of a receiver since this server leads.
-    pub fn last_error(&self, environment: &str, receiver: Receiver) -> Option<LastError> {
-        self.lanes.get(environment, receiver).last_error()
+/// The deliveries of all environments. Clones share all state.
+#[derive(Clone)]
+pub struct Deliveries {
+    pub documents: DocumentStore,
+    pub webhooks: Webhooks,
+    pub receivers: Arc<dyn Receivers>,
+    pub daily: Daily,
+    pub lanes: Lanes,
+}
+
+impl Deliveries {
+    /// True if the environment's reports must be sent.
+    pub async fn has_receiver(&self, environment: &str) -> Result<bool, RequestError> {
+        Ok(self.receivers.has_bucket() || self.webhooks.get(environment).await?.is_some())
     }
 
     /// Sends a report to both receivers, each at its own pace, and then records the outcome in the log. After a failover
     /// the next leader starts over, so a receiver may get a revision twice, always with the same content.
-    pub(super) async fn deliver(&self, environment: String, name: String, revision: u64) {
+    pub async fn deliver(&self, environment: String, name: String, revision: u64) {
         let sent = if let Some(about) = name.strip_prefix(DAILY) {
-            self.send_daily(about, revision).await
+            self.daily.send(about, revision).await
         } else if let Some(visit) = name.strip_prefix(REPORT) {
             let delivery = Delivery {
                 environment: &environment,
@@ -70,10 +83,13 @@ impl Reports {
             return;
         };
         for pause in pauses() {
-            match self
-                .note_sent(environment.clone(), name.clone(), revision, sent)
-                .await
-            {
+            let outcome = DocumentSent {
+                environment: environment.clone(),
+                name: name.clone(),
+                revision,
+                sent,
+            };
+            match self.documents.write(&environment, outcome).await {
                 Ok(()) | Err(RequestError::NotLeader { .. }) => return,
                 Err(why) => {
                     tracing::warn!(environment, name, revision, %why, "a delivery is not recorded yet")
@@ -137,13 +153,13 @@ impl Reports {
         let webhook = match to {
             Receiver::Bucket if self.receivers.has_bucket() => None,
             Receiver::Bucket => return Ok(Attempt::Needless),
-            Receiver::Webhook => match self.hook(environment).await? {
+            Receiver::Webhook => match self.webhooks.get(environment).await? {
                 None => return Ok(Attempt::Needless),
                 webhook => webhook,
             },
         };
         let name = format!("{REPORT}{visit}");
-        let Some(found) = self.open(environment, &name, revision).await? else {
+        let Some(found) = self.documents.open(environment, &name, revision).await? else {
             return Ok(Attempt::Needless);
         };
         let sent = match (zstd::decode_all(&found.content[..]), webhook) {
@@ -152,7 +168,6 @@ impl Reports {
                 let path = format!("reports/{environment}/{visit}/{revision}.json");
                 self.receivers.copy(&path, &json).await
             }
-            (Ok(_), Some(webhook)) if webhook.disabled => Err(SendError::from(DISABLED.to_owned())),
             (Ok(json), Some(webhook)) => {
                 let message = Message {
                     kind: "report",
@@ -161,22 +176,11 @@ impl Reports {
                     revision,
                     report: Some(&json),
                 };
-                let called = self.call(&webhook, &message).await;
-                if called.as_ref().is_err_and(|error| error.is_gone) {
-                    self.disable_hook(environment, webhook).await?;
-                }
-                called.map(drop)
+                self.webhooks.send(environment, webhook, &message).await?
             }
         };
         let age = Duration::from_micros(wall_us().saturating_sub(found.document.at.0));
         let is_last = age > GIVE_UP_AFTER;
         Ok(sent.map_or_else(|error| Attempt::Failed { error, is_last }, |()| Attempt::Accepted))
     }
-}
-
-/// The pauses between attempts, without end. Each is up to a quarter longer by chance, so that reports that failed
-/// together are not repeated together.
-pub(super) fn pauses() -> impl Iterator<Item = Duration> {
-    let doubled = std::iter::successors(Some(PAUSES.0), |pause| Some((*pause * 2).min(PAUSES.1)));
-    doubled.map(|pause| pause.mul_f64(1.0 + rand::random::<f64>() / 4.0))
 }

@@ -8,9 +8,8 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::backend::{SendError, wall_us};
+use crate::pauses::RETRY_AFTER_MAX;
 
-/// Longest pause that a receiver can ask for with `Retry-After`.
-pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// Maximum number of calls that are under way to one receiver of one environment.
 const CALLS_MAX: usize = 16;
 /// How often a receiver's failure is logged while it stays the same.
@@ -45,11 +44,11 @@ pub struct LastError {
 
 /// The lanes of all environments. They are in the leader's memory only. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Lanes(Arc<Mutex<LaneMap>>);
+pub struct Lanes(Arc<Mutex<LaneMap>>);
 type LaneMap = BTreeMap<(String, Receiver), Arc<Lane>>;
 
 impl Lanes {
-    pub(super) fn get(&self, environment: &str, receiver: Receiver) -> Arc<Lane> {
+    pub fn get(&self, environment: &str, receiver: Receiver) -> Arc<Lane> {
         let new = || {
             Arc::new(Lane {
                 calls: Semaphore::new(CALLS_MAX),
@@ -61,13 +60,13 @@ impl Lanes {
         lock(&self.0).entry(key).or_insert_with(new).clone()
     }
 
-    pub(super) fn clear(&self) {
+    pub fn clear(&self) {
         lock(&self.0).clear();
     }
 }
 
 /// What all deliveries to one receiver of one environment share.
-pub(super) struct Lane {
+pub struct Lane {
     calls: Semaphore,
     health: Mutex<Health>,
     was_reset: Notify,
@@ -83,7 +82,7 @@ struct Health {
 
 impl Lane {
     /// Forgets all failures and ends all pauses, because the receiver is another one now.
-    pub(super) fn reset(&self) {
+    pub fn reset(&self) {
         *lock(&self.health) = Health::default();
         self.was_reset.notify_waiters();
     }
@@ -97,7 +96,7 @@ impl Lane {
         permit
     }
 
-    pub(super) fn last_error(&self) -> Option<LastError> {
+    pub fn last_error(&self) -> Option<LastError> {
         lock(&self.health).last_error.clone()
     }
 

@@ -1,10 +1,11 @@
-//! Makes and sends daily reports. Start with [`Reports::make_daily`].
+//! Makes and sends daily reports. Start with [`Daily::lead`].
 //!
 //! The cluster and each environment have one document. Each revision holds a [`Balance`], and the report on the time
 //! since the revision before. So the periods have no gaps, however long the servers were off. A revision is written
 //! only on top of the one that was read, so two leaders cannot both write a day, and the log records its delivery.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -16,21 +17,21 @@ use rebound_core::command::{Finish, Sent};
 use rebound_core::policy::cost;
 use rebound_core::query::{Balance, GetBalance, GetVitals, ListRevisions};
 use rebound_core::reply::{CommandError, RequestError};
-use rebound_core::types::{MicroUsd, ReplicaId, Time};
+use rebound_core::types::{MicroUsd, Time};
 use rebound_core::write::Ping;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::delivery::{DISABLED, pauses};
-use super::lanes::RETRY_AFTER_MAX;
-use super::webhook::Message;
-use super::{DAILY, Reports, missing};
-use crate::backend::{DailySettings, Origin, Recipient, SendError};
+use crate::backend::{DailySettings, Host, Receivers, Recipient, SendError};
 use crate::context::PROBE_ENVIRONMENT;
+use crate::documents::{DocumentStore, missing};
+use crate::pauses::{RETRY_AFTER_MAX, pauses};
+use crate::webhooks::{Message, Webhooks};
 
 mod attention;
 
+/// The documents' names begin with this. They are in the cluster's own environment, which no tenant reads.
+pub const DAILY: &str = "daily/";
 /// Stands for the whole cluster, where the name of an environment is expected.
 pub const CLUSTER: &str = "_cluster";
 /// How often the leader looks whether a day is over.
@@ -86,24 +87,23 @@ fn recipient<'a>(settings: &'a DailySettings, about: &str) -> Option<&'a Recipie
     }
 }
 
-impl Reports {
-    /// Writes the daily reports while this server leads. Runs until the node has ended.
-    pub async fn make_daily(self, own: ReplicaId, mut leader: watch::Receiver<Option<ReplicaId>>) {
-        while self.receivers.daily().is_some() {
-            let leads = *leader.borrow_and_update() == Some(own);
-            tokio::select! {
-                () = self.lead_daily(), if leads => {}
-                changed = leader.changed() => if changed.is_err() {
-                    return;
-                },
-            }
-        }
-    }
+/// The daily reports of the cluster and of all environments.
+#[derive(Clone)]
+pub struct Daily {
+    pub(crate) documents: DocumentStore,
+    pub(crate) webhooks: Webhooks,
+    pub(crate) receivers: Arc<dyn Receivers>,
+    pub(crate) host: Arc<dyn Host>,
+}
 
-    async fn lead_daily(&self) {
+impl Daily {
+    /// Writes the daily reports, if this server makes any. It must lead.
+    pub(crate) async fn lead(&self) {
+        if self.receivers.daily().is_none() {
+            return;
+        }
         // A new leader's first entry records for how long the servers were off. A read could overtake it, a write cannot.
-        let origin = Origin::internal(PROBE_ENVIRONMENT, &self.actor);
-        while self.node.write(origin.clone(), Ping).await.is_err() {
+        while self.documents.write(PROBE_ENVIRONMENT, Ping).await.is_err() {
             tokio::time::sleep(LOOK_EVERY).await;
         }
         let (began, mut begins, mut alarm) = (Instant::now(), BTreeMap::new(), Reminder::default());
@@ -128,7 +128,8 @@ impl Reports {
         let off = || missing("daily report: the servers' files have no section [daily]".to_owned());
         let old = || missing(TOO_OLD.to_owned());
         let settings = self.receivers.daily().ok_or_else(off)?;
-        let (balance, zones) = self.read(PROBE_ENVIRONMENT, GetBalance).await?.ok_or_else(old)?;
+        let totals = self.documents.read(PROBE_ENVIRONMENT, GetBalance).await?;
+        let (balance, zones) = totals.ok_or_else(old)?;
         Ok(Books {
             settings,
             balance,
@@ -156,9 +157,9 @@ impl Reports {
             if begins.get(about).is_some_and(|began| !is_over(*began)) {
                 continue;
             }
-            let (after, stored) = match self.stored_daily(about, 0).await? {
+            let (after, stored) = match self.stored(about, 0).await? {
                 None => {
-                    let all = self.stored_daily(CLUSTER, 0).await?.map(|(_, all)| all.balance);
+                    let all = self.stored(CLUSTER, 0).await?.map(|(_, all)| all.balance);
                     let balance = part(all.as_ref().unwrap_or(&books.balance), about);
                     (
                         0,
@@ -189,27 +190,24 @@ impl Reports {
             };
             let content = serde_json::to_vec(&stored).map_err(|_| RequestError::Unknown)?;
             let name = format!("{DAILY}{about}");
-            self.put(PROBE_ENVIRONMENT, &self.actor, &name, after, content, finish)
+            self.documents
+                .put(PROBE_ENVIRONMENT, &name, after, content, finish)
                 .await?;
         }
         Ok(())
     }
 
     async fn misses_servers(&self) -> Result<bool, RequestError> {
-        Ok(!self.read(PROBE_ENVIRONMENT, GetVitals).await?.1.is_empty())
+        let (_, silent) = self.documents.read(PROBE_ENVIRONMENT, GetVitals).await?;
+        Ok(!silent.is_empty())
     }
 
     /// A revision of a document, with its number; 0 asks for the newest.
-    async fn stored_daily(&self, about: &str, revision: u64) -> Result<Option<(u64, Stored)>, RequestError> {
-        let Some(found) = self
-            .open(PROBE_ENVIRONMENT, &format!("{DAILY}{about}"), revision)
-            .await?
-        else {
-            return Ok(None);
-        };
-        let unreadable = |error| missing(format!("readable daily report of {about} ({error})"));
-        let stored = serde_json::from_slice(&found.content).map_err(unreadable)?;
-        Ok(Some((found.revision, stored)))
+    async fn stored(&self, about: &str, revision: u64) -> Result<Option<(u64, Stored)>, RequestError> {
+        let name = format!("{DAILY}{about}");
+        let (revision, stored): (u64, Option<Stored>) =
+            self.documents.json(PROBE_ENVIRONMENT, &name, revision).await?;
+        Ok(stored.map(|stored| (revision, stored)))
     }
 
     async fn report_since(
@@ -232,7 +230,7 @@ impl Reports {
             sleep_saved_usd: is_all.then(|| MicroUsd(saved).dollars()),
             ..DailyReport::between(before, &now)
         };
-        let (vitals, silent) = self.read(PROBE_ENVIRONMENT, GetVitals).await?;
+        let (vitals, silent) = self.documents.read(PROBE_ENVIRONMENT, GetVitals).await?;
         let backup_failures = self.host.backups().map_or(Vec::new(), |health| health.failures);
         report.attention = attention::of(&report, &vitals, &silent, &backup_failures, now.at);
         Ok(report)
@@ -240,28 +238,31 @@ impl Reports {
 
     /// The report of an environment or of the [`CLUSTER`]: that of a date, the newest if `date` is empty, or for `today`
     /// what has happened since the newest.
-    pub async fn daily(&self, about: &str, date: &str) -> Result<DailyReport, RequestError> {
+    pub(crate) async fn get(&self, about: &str, date: &str) -> Result<DailyReport, RequestError> {
         let books = self.books().await?;
         let none = || match date {
             "" => missing("daily report yet: the first is made after midnight".to_owned()),
             _ => missing(format!("daily report of {date}")),
         };
         if date == "today" {
-            let (_, last) = self.stored_daily(about, 0).await?.ok_or_else(none)?;
+            let (_, last) = self.stored(about, 0).await?.ok_or_else(none)?;
             return self.report_since(&last.balance, &books, about).await;
         }
         let name = format!("{DAILY}{about}");
-        let kept = self.read(PROBE_ENVIRONMENT, ListRevisions { name }).await?;
+        let kept = self
+            .documents
+            .read(PROBE_ENVIRONMENT, ListRevisions { name })
+            .await?;
         let found = kept.iter().rfind(|(.., one)| date.is_empty() || one.note == date);
         let (_, revision, _) = found.ok_or_else(none)?;
-        let stored = self.stored_daily(about, *revision).await?;
+        let stored = self.stored(about, *revision).await?;
         stored.and_then(|(_, stored)| stored.report).ok_or_else(none)
     }
 
     /// Sends a daily report until its recipient has it, or until newer ones have pushed it out.
-    pub(super) async fn send_daily(&self, about: &str, revision: u64) -> Sent {
+    pub async fn send(&self, about: &str, revision: u64) -> Sent {
         for pause in pauses() {
-            match self.try_daily(about, revision).await {
+            match self.attempt(about, revision).await {
                 Ok(sent) => return sent,
                 Err(error) => {
                     tracing::warn!(
@@ -277,9 +278,9 @@ impl Reports {
         Sent::GivenUp
     }
 
-    async fn try_daily(&self, about: &str, revision: u64) -> Result<Sent, SendError> {
+    async fn attempt(&self, about: &str, revision: u64) -> Result<Sent, SendError> {
         let ours = |why: RequestError| SendError::from(why.to_string());
-        let stored = self.stored_daily(about, revision).await.map_err(ours)?;
+        let stored = self.stored(about, revision).await.map_err(ours)?;
         let to = self
             .receivers
             .daily()
@@ -299,11 +300,8 @@ impl Reports {
                     .await?
             }
             Recipient::Webhook(environment) => {
-                let webhook = self.hook(environment).await.map_err(ours)?;
+                let webhook = self.webhooks.get(environment).await.map_err(ours)?;
                 let webhook = webhook.ok_or_else(|| format!("environment {environment} has no webhook"))?;
-                if webhook.disabled {
-                    return Err(DISABLED.to_owned().into());
-                }
                 let json = serde_json::to_vec(&report).map_err(|error| error.to_string())?;
                 let message = Message {
                     kind: "daily",
@@ -312,11 +310,8 @@ impl Reports {
                     revision,
                     report: Some(&json),
                 };
-                let called = self.call(&webhook, &message).await;
-                if called.as_ref().is_err_and(|error| error.is_gone) {
-                    self.disable_hook(environment, webhook).await.map_err(ours)?;
-                }
-                called?;
+                let sent = self.webhooks.send(environment, webhook, &message).await;
+                sent.map_err(ours)??;
             }
         }
         Ok(Sent::Delivered)

@@ -3,6 +3,7 @@
 //! Each call has two signatures made with one key: ours, and that of Standard Webhooks
 //! (<https://www.standardwebhooks.com>), which that project's libraries verify.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -15,9 +16,8 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::Reports;
-use super::lanes::Receiver;
-use crate::backend::{SendError, wall_us};
+use crate::backend::{Receivers, SendError, wall_us};
+use crate::documents::DocumentStore;
 
 /// Name of the document that stores an environment's webhook.
 const WEBHOOK: &str = "webhook";
@@ -128,7 +128,7 @@ fn now() -> u64 {
 
 /// The body of a call to a webhook.
 #[derive(Serialize)]
-pub(super) struct Message<'a> {
+pub struct Message<'a> {
     /// `report`, `daily`, or `test` for a test call.
     pub kind: &'static str,
     pub environment: &'a str,
@@ -162,23 +162,41 @@ impl Message<'_> {
     }
 }
 
-impl Reports {
+/// The webhooks of all environments.
+#[derive(Clone)]
+pub struct Webhooks {
+    pub(crate) documents: DocumentStore,
+    pub(crate) receivers: Arc<dyn Receivers>,
+}
+
+impl Webhooks {
     /// The environment's webhook; `None`: it has none.
-    pub async fn hook(&self, environment: &str) -> Result<Option<Webhook>, RequestError> {
-        Ok(self.stored_hook(environment).await?.1)
+    pub async fn get(&self, environment: &str) -> Result<Option<Webhook>, RequestError> {
+        let (_, webhook) = self.documents.json(environment, WEBHOOK, 0).await?;
+        Ok(webhook)
     }
 
-    /// The newest revision of the webhook's document, and what it says.
-    async fn stored_hook(&self, environment: &str) -> Result<(u64, Option<Webhook>), RequestError> {
-        let found = self.open(environment, WEBHOOK, 0).await?;
-        Ok(found.map_or((0, None), |found| {
-            (found.revision, serde_json::from_slice(&found.content).ok())
-        }))
+    /// Sends a message to an environment's webhook. The outer error is the cluster's, the inner one the receiver's.
+    pub async fn send(
+        &self,
+        environment: &str,
+        webhook: Webhook,
+        message: &Message<'_>,
+    ) -> Result<Result<(), SendError>, RequestError> {
+        if webhook.disabled {
+            let why = "the receiver answered 410 Gone, so the webhook is disabled until it is set again";
+            return Ok(Err(why.to_owned().into()));
+        }
+        let called = self.call(&webhook, message).await;
+        if called.as_ref().is_err_and(|error| error.is_gone) {
+            self.disable(environment, webhook).await?;
+        }
+        Ok(called.map(drop))
     }
 
-    /// Sets the environment's webhook; `None` removes it. Reports that wait are tried again at once.
-    pub async fn set_hook(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), RequestError> {
-        let (after, _) = self.stored_hook(&by.environment).await?;
+    /// Sets the environment's webhook; `None` removes it.
+    pub async fn set(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), RequestError> {
+        let after = self.documents.newest(&by.environment, WEBHOOK).await?;
         let content = serde_json::to_vec(&webhook).map_err(|_| RequestError::Unknown)?;
         // The audit log shows the note.
         let finish = Finish {
@@ -187,18 +205,15 @@ impl Reports {
             }),
             ..Finish::default()
         };
-        self.put_for(by, WEBHOOK, after, content, finish).await?;
-        self.lanes.get(&by.environment, Receiver::Webhook).reset();
+        self.documents
+            .put_for(by, WEBHOOK, after, content, finish)
+            .await?;
         Ok(())
     }
 
     /// Disables a webhook whose receiver is gone, unless somebody has changed it meanwhile.
-    pub(super) async fn disable_hook(
-        &self,
-        environment: &str,
-        mut gone: Webhook,
-    ) -> Result<(), RequestError> {
-        let (after, stored) = self.stored_hook(environment).await?;
+    async fn disable(&self, environment: &str, mut gone: Webhook) -> Result<(), RequestError> {
+        let (after, stored): (u64, Option<Webhook>) = self.documents.json(environment, WEBHOOK, 0).await?;
         if stored.as_ref() != Some(&gone) {
             return Ok(());
         }
@@ -208,17 +223,12 @@ impl Reports {
             note: format!("disabled, because {} answered 410 Gone", gone.origin()),
             ..Finish::default()
         };
-        let written = self.put(environment, &self.actor, WEBHOOK, after, content, finish);
+        let written = self.documents.put(environment, WEBHOOK, after, content, finish);
         written.await.map(drop)
     }
 
-    /// Checks the address of a webhook.
-    pub fn check_hook(&self, url: &str) -> Result<(), String> {
-        self.receivers.check(url)
-    }
-
     /// Sends a test call to a webhook. Returns what the receiver answered.
-    pub async fn test_hook(&self, environment: &str, webhook: &Webhook) -> Result<String, SendError> {
+    pub async fn test(&self, environment: &str, webhook: &Webhook) -> Result<String, SendError> {
         let message = Message {
             kind: "test",
             environment,
@@ -230,7 +240,7 @@ impl Reports {
     }
 
     /// Makes one signed call to a webhook.
-    pub(super) async fn call(&self, webhook: &Webhook, message: &Message<'_>) -> Result<String, SendError> {
+    async fn call(&self, webhook: &Webhook, message: &Message<'_>) -> Result<String, SendError> {
         let body = message.body().map_err(|error| error.to_string())?;
         let mut headers = webhook.signatures(&message.id(&body), now(), &body);
         let delivery = format!("{}/{}/{}", message.environment, message.visit, message.revision);

@@ -1,5 +1,5 @@
 //! The pictures of an environment: the catalogue's pack shots, and the crops that people have named. Start with
-//! [`Reports::pictures`] and [`Learnt`].
+//! [`Pictures::used`] and [`Learnt`].
 //!
 //! Learnt pictures are listed in documents of their own. So an import leaves them alone, and learning neither uses up
 //! the catalogue's revisions nor outdates other visits' reports. The list is split by product into [`SHARDS`]
@@ -7,26 +7,30 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use rebound_core::command::Finish;
-use rebound_core::query::{ListDocuments, ListRevisions};
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Caller;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
-use rebound_shelf::pack::{pack, unpack};
+use rebound_shelf::geometry::Area;
 use rebound_shelf::visit::Confirmed;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::variety::Appearance;
-use super::{LEVEL, Reports};
-use crate::backend::Origin;
+use crate::catalogues::Catalogues;
+use crate::documents::{DocumentStore, LEVEL};
 
 mod choice;
+mod taught;
 #[cfg(test)]
 mod tests;
+pub mod variety;
+
+use variety::Appearance;
 
 /// The prefix of the documents' names; the shard follows it.
 const LEARNT: &str = "learnt/";
@@ -38,7 +42,7 @@ const STRANGER_SHARDS: u64 = 8;
 const PROBLEM_MAX: usize = 300;
 
 /// The [`Learnt::question`] of a pack that somebody has named without being asked.
-pub(super) const NAMED: &str = "named";
+pub const NAMED: &str = "named";
 
 /// A picture that recognition uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +58,7 @@ pub enum Source {
     PackShot(String),
     /// A part of a shelf photo.
     Crop(String),
-    /// A part of a shelf photo that a worker must still cut out; see [`Reports::note_cut`].
+    /// A part of a shelf photo that a worker must still cut out; see [`Pictures::note_cut`].
     Uncut {
         id: String,
         uri: String,
@@ -164,16 +168,42 @@ impl Learnt {
     }
 }
 
-impl Reports {
-    /// A number that grows whenever [`Reports::pictures`] may have changed. Reads nothing from the disk.
-    pub async fn pictures_version(&self, environment: &str) -> Result<u64, RequestError> {
+/// Identifies a pack: its photo's job and task, and its box.
+pub type PackKey = (u64, u64, Area);
+
+pub fn key(pack: &Confirmed) -> PackKey {
+    (pack.job, pack.task, pack.area)
+}
+
+/// The pictures of all environments. Clones share all state.
+#[derive(Clone)]
+pub struct Pictures {
+    documents: DocumentStore,
+    catalogues: Catalogues,
+    taught: taught::Taught,
+    /// Held while an answer and what it teaches are written, so that both follow the same answer.
+    pub teaching: Arc<Mutex<()>>,
+}
+
+impl Pictures {
+    pub fn new(documents: &DocumentStore, catalogues: &Catalogues) -> Pictures {
+        Pictures {
+            documents: documents.clone(),
+            catalogues: catalogues.clone(),
+            taught: Arc::default(),
+            teaching: Arc::default(),
+        }
+    }
+
+    /// A number that grows whenever [`Pictures::used`] may have changed. Reads nothing from the disk.
+    pub async fn version(&self, environment: &str) -> Result<u64, RequestError> {
         let shards = self.shards(environment).await?;
-        Ok(self.catalogue_revision(environment).await? + shards.values().sum::<u64>())
+        Ok(self.documents.newest(environment, CATALOGUE).await? + shards.values().sum::<u64>())
     }
 
     /// The pictures that recognition uses in an environment, pack shots first: at most [`PICTURES_MAX`].
-    pub async fn pictures(&self, environment: &str) -> Result<Vec<Picture>, RequestError> {
-        let catalogue = self.catalogue(environment).await?;
+    pub async fn used(&self, environment: &str) -> Result<Vec<Picture>, RequestError> {
+        let catalogue = self.catalogues.open(environment, 0).await?.unwrap_or_default();
         let learnt = with_problems(&catalogue, self.all_learnt(environment).await?);
         let pack_shots = catalogue.products.iter().flat_map(|product| {
             product.pictures.iter().map(|digest| Picture {
@@ -191,10 +221,9 @@ impl Reports {
         Ok(pack_shots.chain(crops).collect())
     }
 
-    /// All learnt pictures in the order of their ids, each with the reason why [`Reports::pictures`] leaves it out.
+    /// All learnt pictures in the order of their ids, each with the reason why [`Pictures::used`] leaves it out.
     pub async fn learnt(&self, environment: &str) -> Result<Vec<(Learnt, Option<String>)>, RequestError> {
-        let revision = self.catalogue_revision(environment).await?;
-        let index = self.index(environment, revision).await?;
+        let index = self.catalogues.newest_index(environment).await?;
         Ok(with_problems(
             index.catalogue(),
             self.all_learnt(environment).await?,
@@ -219,7 +248,7 @@ impl Reports {
                 one.crop = crop.clone();
             }
         };
-        let by = Origin::internal(environment, &self.actor).by;
+        let by = self.documents.origin(environment).by;
         self.change(&by, shard_of_id(id), note).await
     }
 
@@ -235,7 +264,7 @@ impl Reports {
     }
 
     /// Takes back what a visit has taught about a product, and learns `new` in its place.
-    pub(super) async fn learn(
+    pub async fn learn(
         &self,
         by: &Caller,
         visit: &str,
@@ -246,8 +275,21 @@ impl Reports {
         self.change(by, &shard(sku), learn).await
     }
 
+    /// Learns these packs, and no longer what they were called before. Safe to repeat.
+    pub async fn name_packs(&self, by: &Caller, new: &[Learnt]) -> Result<(), RequestError> {
+        let _turn = self.teaching.lock().await;
+        let mut earlier = self.all_learnt(&by.environment).await?;
+        earlier.retain(|one| {
+            new.iter()
+                .any(|new| key(&one.pack) == key(&new.pack) && one.id != new.id)
+        });
+        let earlier: Vec<String> = earlier.into_iter().map(|one| one.id).collect();
+        self.add_learnt(by, new).await?;
+        self.remove_learnt(by, &earlier).await
+    }
+
     /// Learns those of these pictures that are not known. The first counts as the newest.
-    pub(super) async fn add_learnt(&self, by: &Caller, new: &[Learnt]) -> Result<(), RequestError> {
+    async fn add_learnt(&self, by: &Caller, new: &[Learnt]) -> Result<(), RequestError> {
         let shards: BTreeSet<&str> = new.iter().map(|one| shard_of_id(&one.id)).collect();
         for shard in shards {
             let add = |all: &mut Vec<Learnt>| {
@@ -281,7 +323,9 @@ impl Reports {
             choice::choose(&mut all);
             let json = serde_json::to_vec(&all).map_err(|_| RequestError::Unknown)?;
             let content = zstd::encode_all(&json[..], LEVEL).map_err(|_| RequestError::Unknown)?;
-            let written = self.put_for(by, &name, after, content, Finish::default());
+            let written = self
+                .documents
+                .put_for(by, &name, after, content, Finish::default());
             match written.await {
                 Err(RequestError::Rejected(CommandError::Changed { .. })) => {}
                 written => return written.map(drop),
@@ -289,7 +333,7 @@ impl Reports {
         }
     }
 
-    pub(crate) async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, RequestError> {
+    pub async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, RequestError> {
         let shards = self.shards(environment).await?;
         let opened = try_join_all(shards.keys().map(|shard| self.open_shard(environment, shard))).await?;
         Ok(opened.into_iter().flat_map(|(_, all)| all).collect())
@@ -297,73 +341,22 @@ impl Reports {
 
     /// The revision of one document of the list, and its pictures, oldest first.
     async fn open_shard(&self, environment: &str, shard: &str) -> Result<(u64, Vec<Learnt>), RequestError> {
-        let Some(found) = self.open(environment, &format!("{LEARNT}{shard}"), 0).await? else {
+        let name = format!("{LEARNT}{shard}");
+        let Some(found) = self.documents.open(environment, &name, 0).await? else {
             return Ok((0, Vec::new()));
         };
         let all = zstd::decode_all(&found.content[..]).and_then(|json| Ok(serde_json::from_slice(&json)?));
-        let all = all.map_err(|why| {
-            tracing::error!(environment, shard, %why, "a list of learnt pictures cannot be read");
-            RequestError::Unknown
-        })?;
+        let all = self.documents.intact(environment, &name, found.revision, all)?;
         Ok((found.revision, all))
     }
 
     /// The shards that have a document, each with its newest revision.
     async fn shards(&self, environment: &str) -> Result<BTreeMap<String, u64>, RequestError> {
-        let query = ListDocuments {
-            prefix: LEARNT.to_owned(),
-            after: String::new(),
-            limit: 0,
-            unsent: false,
-        };
-        let all = self.read(environment, query).await?;
+        let all = self.documents.list(environment, LEARNT).await?;
         Ok(all
             .into_iter()
             .map(|(name, revision, _)| (name.trim_start_matches(LEARNT).to_owned(), revision))
             .collect())
-    }
-
-    /// `new` with the pack shots that its products have in the revision `after`; `None` if there are none.
-    pub async fn with_pack_shots(
-        &self,
-        environment: &str,
-        after: u64,
-        mut new: Catalogue,
-    ) -> Result<Option<Vec<u8>>, RequestError> {
-        let Some(found) = self.open(environment, CATALOGUE, after).await? else {
-            return Ok(None);
-        };
-        let packed = tokio::task::spawn_blocking(move || {
-            let old = unpack(&found.content).ok()?;
-            for product in &mut new.products {
-                let before = old.product(&product.sku);
-                product.pictures = before.map(|one| one.pictures.clone()).unwrap_or_default();
-            }
-            (new.picture_count() > 0).then(|| pack(&new))
-        });
-        packed.await.map_err(|_| RequestError::Unknown)
-    }
-
-    /// The newest catalogue; an empty one if there is none. One that cannot be read is an error, so that nobody takes
-    /// its pictures for unused.
-    async fn catalogue(&self, environment: &str) -> Result<Catalogue, RequestError> {
-        let Some(found) = self.open(environment, CATALOGUE, 0).await? else {
-            return Ok(Catalogue::default());
-        };
-        let unpacked = tokio::task::spawn_blocking(move || unpack(&found.content)).await;
-        unpacked.map_err(|_| RequestError::Unknown)?.map_err(|why| {
-            tracing::error!(environment, %why, "a catalogue cannot be read, so its pictures are not known");
-            RequestError::Unknown
-        })
-    }
-
-    /// The newest revision of the catalogue; 0: there is none.
-    pub(crate) async fn catalogue_revision(&self, environment: &str) -> Result<u64, RequestError> {
-        let query = ListRevisions {
-            name: CATALOGUE.to_owned(),
-        };
-        let all = self.read(environment, query).await?;
-        Ok(all.last().map_or(0, |(_, revision, _)| *revision))
     }
 }
 

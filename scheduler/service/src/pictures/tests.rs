@@ -2,7 +2,7 @@ use rebound_shelf::catalogue::Product;
 
 use super::choice::{IN_SHARD_MAX, choose};
 use super::*;
-use crate::reports::variety::tests::appearance;
+use crate::pictures::variety::tests::appearance;
 
 fn lesson(visit: u64, sku: &str, left: i32, crop: Crop) -> Learnt {
     let pack = Confirmed {

@@ -1,0 +1,38 @@
+//! Work that takes milliseconds runs on other threads, so that the runtime's threads stay free to schedule.
+
+use std::sync::Arc;
+
+use rebound_core::reply::RequestError;
+use tokio::sync::Semaphore;
+
+/// Clones share the turns.
+#[derive(Clone)]
+pub struct Threads {
+    /// One for each processor.
+    turns: Arc<Semaphore>,
+}
+
+impl Threads {
+    pub fn new(processors: usize) -> Threads {
+        let turns = Arc::new(Semaphore::new(processors));
+        Threads { turns }
+    }
+
+    /// Begins the work at once. It goes on if the caller leaves.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let done = tokio::task::spawn_blocking(work);
+        done.await.map_err(|_| RequestError::Unknown)
+    }
+
+    /// Like [`Self::run`], but waits until a processor is free.
+    pub async fn in_turn<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let _turn = self.turns.acquire().await;
+        self.run(work).await
+    }
+}
