@@ -386,6 +386,33 @@ tests:
         eval_time: 30m
         exp_alerts: []
 
+  - name: ReboundDocumentsDamaged fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_documents_damaged{job="rebound",cluster="c",instance="a"}', values: '2x120'}
+      - {series: 'rebound_documents_damaged{job="rebound",cluster="c",instance="b"}', values: '2x120'}
+    alert_rule_test:
+      - alertname: ReboundDocumentsDamaged
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: critical}
+            exp_annotations:
+              summary: A report, a catalogue or another document cannot be read
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#rebounddocumentsdamaged
+  - name: ReboundDocumentsDamaged stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_documents_damaged{job="rebound",cluster="c",instance="a"}', values: '0x120'}
+      - {series: 'rebound_documents_damaged{job="rebound",cluster="c",instance="b"}', values: '2x120'}
+    alert_rule_test:
+      - alertname: ReboundDocumentsDamaged
+        eval_time: 10m
+        exp_alerts: []
+
   - name: ReboundFilesLackCopies fires
     interval: 1m
     input_series:

@@ -133,6 +133,14 @@ groups:
           summary: A report will not be delivered
           runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundreportsgivenup
 
+      - alert: ReboundDocumentsDamaged
+        expr: max by (cluster) (rebound_documents_damaged and on (instance) rebound_leader == 1) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A report, a catalogue or another document cannot be read
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#rebounddocumentsdamaged
+
       - alert: ReboundFilesLackCopies
         expr: max by (cluster) ((rebound_uploads_lacking_copies > 0 or rebound_files_lacking_copies) and on (instance) rebound_leader == 1) > 0
         for: 1h

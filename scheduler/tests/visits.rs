@@ -1,8 +1,12 @@
 //! Tests visits with whole servers: what becomes of their reports over time, and across an upgrade.
 
+use std::sync::Arc;
+
+use rebound_core::command::{Finish, Part};
 use rebound_core::version::{Build, FIRST, VISITS, Versions};
 use rebound_proto::v1;
 use rebound_proto::v1::shelf_client::ShelfClient;
+use rebound_service::backend::{Node, Origin};
 use rebound_shelf::catalogue::{Catalogue, Product, Store};
 use rebound_shelf::pack::pack;
 use rebound_shelf::report::{Problem, Report};
@@ -55,6 +59,22 @@ impl Shop {
             ..Default::default()
         };
         self.shelf.write_catalogue(write).await.unwrap();
+    }
+
+    /// Writes a revision that nothing can decode.
+    async fn damage(&self, name: &str, after: u64) {
+        let part = Part {
+            name: name.to_owned(),
+            after,
+            upload: 0,
+            number: 0,
+            content: "damaged".into(),
+            finish: Some(Finish::default()),
+        };
+        let node: Arc<dyn Node> = Arc::new(self.cluster.handle(self.leader).clone());
+        node.write(Origin::internal("default", "test"), part)
+            .await
+            .unwrap();
     }
 
     /// Submits photos with the labels of a visit, and waits for their results.
@@ -306,6 +326,34 @@ fn reports_outlive_their_jobs_before_the_upgrade_and_give_records_after_it() {
             .collect();
         assert_eq!(listed, [("late", "1", 2), ("old", "2", 1)]);
         assert_eq!(shop.report("old").await, old);
+        shop.stop().await;
+    });
+}
+
+#[test]
+fn damage_is_data_loss_and_no_report_is_made_from_it() {
+    runtime().block_on(async {
+        let mut shop = Shop::start(Cluster::start().await).await;
+        shop.damage("catalogue", 1).await;
+        let job = shop.submit("monday", "1", 1).await;
+        let refused = shop.read("monday", false).await.unwrap_err();
+        assert_eq!(refused.code(), Code::DataLoss);
+        assert!(refused.message().contains("revision 2 of catalogue"), "{refused}");
+        let get = v1::GetVisitRequest {
+            job,
+            ..Default::default()
+        };
+        let visit = shop.shelf.get_visit(get).await.unwrap().into_inner().visit;
+        assert_eq!(visit.unwrap().report, 0);
+
+        shop.import(2).await;
+        let report = shop.report("monday").await;
+        assert_eq!((report.revision, report.catalogue), (1, 3));
+
+        shop.damage("report/monday", 1).await;
+        let refused = shop.read("monday", false).await.unwrap_err();
+        assert_eq!(refused.code(), Code::DataLoss);
+        assert!(refused.message().contains("report/monday"), "{refused}");
         shop.stop().await;
     });
 }

@@ -12,7 +12,7 @@ use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, Sizes, export};
 use rebound_shelf::changes::{Change, between};
 use rebound_shelf::import::{Kind, Warning};
-use rebound_shelf::pack::{pack, unpack};
+use rebound_shelf::pack::{Unpackable, pack, unpack};
 use serde::Serialize;
 
 use super::select::ask_yes_no;
@@ -221,7 +221,12 @@ async fn export(ctx: &mut Context, folder: &Path, revision: Option<u64>) -> Resu
 }
 
 async fn rollback(ctx: &mut Context, revision: Option<u64>, how: &ChangeArgs) -> Result<Exit, Failure> {
-    let (newest, before) = open(ctx, 0).await?;
+    let (v1::Revision { revision: newest, .. }, content) = ctx.client().read_catalogue(0).await?;
+    let before = match unpack(&content) {
+        // A rollback is the way to replace a damaged revision.
+        Err(Unpackable::Damaged(_)) => Catalogue::default(),
+        read => read.map_err(|error| Failure::failed(error.to_string()))?,
+    };
     let kept = ctx.client().catalogues().await?;
     let kept: Vec<u64> = kept.iter().map(|one| one.revision).collect();
     let previous = kept.iter().copied().filter(|kept| *kept < newest).max();

@@ -3,11 +3,12 @@
 use rebound_core::command::Finish;
 use rebound_core::limits::{ANSWERS_LAST, REPORT_LASTS};
 use rebound_core::query::VisitView;
-use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::reply::RequestError;
 use rebound_core::state::visits::{ANSWERS, ASKED};
 use rebound_core::types::Caller;
 use rebound_shelf::visit::Answer;
 
+use crate::backend::NodeError;
 use crate::documents::DocumentStore;
 
 /// A number that grows with each answer, and the answers of both lists.
@@ -15,7 +16,7 @@ pub async fn all_answers(
     documents: &DocumentStore,
     environment: &str,
     visit: &str,
-) -> Result<(u64, Vec<Answer>), RequestError> {
+) -> Result<(u64, Vec<Answer>), NodeError> {
     let (actions, questions) = (format!("{ANSWERS}{visit}"), format!("{ASKED}{visit}"));
     let (revision, mut all) = documents.json::<Vec<Answer>>(environment, &actions, 0).await?;
     let (more, asked) = documents.json::<Vec<Answer>>(environment, &questions, 0).await?;
@@ -30,7 +31,7 @@ pub async fn add_answer(
     prefix: &str,
     view: &VisitView,
     answer: &Answer,
-) -> Result<Vec<Answer>, RequestError> {
+) -> Result<Vec<Answer>, NodeError> {
     let visit = &view.row.id;
     // Without a record, nothing makes sure that a revision of the report gets the answer.
     let lasts = if view.is_recorded {
@@ -51,7 +52,7 @@ pub async fn add_answer(
         let written = documents.put_for(by, &name, after, content, finish);
         match written.await {
             // Another answer was written concurrently: read the answers again, and retry.
-            Err(RequestError::Rejected(CommandError::Changed { .. })) => {}
+            Err(why) if why.is_changed() => {}
             written => return written.map(|_| all),
         }
     }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use rebound_core::reply::RequestError;
 use rebound_core::state::visits::CATALOGUE;
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::pack::unpack;
 use rebound_shelf::read::Index;
 
+use crate::backend::NodeError;
 use crate::documents::{DocumentStore, missing};
 use crate::threads::Threads;
 
@@ -31,7 +31,7 @@ impl Catalogues {
     }
 
     /// A revision of the catalogue, if it is kept; revision 0 means the newest.
-    pub async fn open(&self, environment: &str, revision: u64) -> Result<Option<Catalogue>, RequestError> {
+    pub async fn open(&self, environment: &str, revision: u64) -> Result<Option<Catalogue>, NodeError> {
         let Some(found) = self.documents.open(environment, CATALOGUE, revision).await? else {
             return Ok(None);
         };
@@ -42,7 +42,7 @@ impl Catalogues {
 
     /// The index for matching products against the environment's catalogue. Revision 0 means that there is no
     /// catalogue: the index is then empty and matches nothing.
-    pub async fn index(&self, environment: &str, revision: u64) -> Result<Arc<Index>, RequestError> {
+    pub async fn index(&self, environment: &str, revision: u64) -> Result<Arc<Index>, NodeError> {
         if revision == 0 {
             return Ok(Arc::default());
         }
@@ -51,7 +51,7 @@ impl Catalogues {
         self.indexes.get(environment, revision, prepare).await
     }
 
-    pub async fn newest_index(&self, environment: &str) -> Result<Arc<Index>, RequestError> {
+    pub async fn newest_index(&self, environment: &str) -> Result<Arc<Index>, NodeError> {
         let revision = self.documents.newest(environment, CATALOGUE).await?;
         self.index(environment, revision).await
     }
@@ -66,7 +66,7 @@ impl Catalogues {
         });
     }
 
-    async fn prepare(&self, environment: &str, revision: u64) -> Result<Arc<Index>, RequestError> {
+    async fn prepare(&self, environment: &str, revision: u64) -> Result<Arc<Index>, NodeError> {
         let found = self.open(environment, revision).await?;
         let catalogue = found.ok_or_else(|| missing(format!("catalogue {revision}")))?;
         Ok(Arc::new(self.threads.run(move || Index::new(catalogue)).await?))

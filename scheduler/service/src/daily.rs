@@ -22,7 +22,7 @@ use rebound_core::write::Ping;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::backend::{DailySettings, Host, Receivers, Recipient, SendError};
+use crate::backend::{DailySettings, Host, NodeError, Receivers, Recipient, SendError};
 use crate::context::PROBE_ENVIRONMENT;
 use crate::documents::{DocumentStore, missing};
 use crate::pauses::{RETRY_AFTER_MAX, pauses};
@@ -114,7 +114,8 @@ impl Daily {
             {
                 Ok(()) => _ = alarm.end(),
                 // The cluster runs at an older version. `rebound daily` says so.
-                Err(RequestError::Rejected(CommandError::Missing { what })) if what == TOO_OLD => {}
+                Err(NodeError::Refused(RequestError::Rejected(CommandError::Missing { what })))
+                    if what == TOO_OLD => {}
                 Err(why) if alarm.is_due() => {
                     tracing::warn!(%why, "daily reports are not made; it is tried again")
                 }
@@ -124,7 +125,7 @@ impl Daily {
         }
     }
 
-    async fn books(&self) -> Result<Books<'_>, RequestError> {
+    async fn books(&self) -> Result<Books<'_>, NodeError> {
         let off = || missing("daily report: the servers' files have no section [daily]".to_owned());
         let old = || missing(TOO_OLD.to_owned());
         let settings = self.receivers.daily().ok_or_else(off)?;
@@ -138,11 +139,7 @@ impl Daily {
     }
 
     /// Writes each report whose day is over. `begins` remembers when the present periods began.
-    async fn close_days(
-        &self,
-        begins: &mut BTreeMap<String, Time>,
-        is_new: bool,
-    ) -> Result<(), RequestError> {
+    async fn close_days(&self, begins: &mut BTreeMap<String, Time>, is_new: bool) -> Result<(), NodeError> {
         let books = self.books().await?;
         // The cluster comes last: a new environment begins with its part of the cluster's last balance.
         let names: Vec<&str> = books
@@ -197,13 +194,13 @@ impl Daily {
         Ok(())
     }
 
-    async fn misses_servers(&self) -> Result<bool, RequestError> {
+    async fn misses_servers(&self) -> Result<bool, NodeError> {
         let (_, silent) = self.documents.read(PROBE_ENVIRONMENT, GetVitals).await?;
         Ok(!silent.is_empty())
     }
 
     /// A revision of a document, with its number; 0 asks for the newest.
-    async fn stored(&self, about: &str, revision: u64) -> Result<Option<(u64, Stored)>, RequestError> {
+    async fn stored(&self, about: &str, revision: u64) -> Result<Option<(u64, Stored)>, NodeError> {
         let name = format!("{DAILY}{about}");
         let (revision, stored): (u64, Option<Stored>) =
             self.documents.json(PROBE_ENVIRONMENT, &name, revision).await?;
@@ -215,7 +212,7 @@ impl Daily {
         before: &Balance,
         books: &Books<'_>,
         about: &str,
-    ) -> Result<DailyReport, RequestError> {
+    ) -> Result<DailyReport, NodeError> {
         let (now, is_all) = (part(&books.balance, about), about == CLUSTER);
         let servers = cost(books.settings.servers, now.slept.saturating_sub(before.slept));
         let saved = now
@@ -238,7 +235,7 @@ impl Daily {
 
     /// The report of an environment or of the [`CLUSTER`]: that of a date, the newest if `date` is empty, or for `today`
     /// what has happened since the newest.
-    pub(crate) async fn get(&self, about: &str, date: &str) -> Result<DailyReport, RequestError> {
+    pub(crate) async fn get(&self, about: &str, date: &str) -> Result<DailyReport, NodeError> {
         let books = self.books().await?;
         let none = || match date {
             "" => missing("daily report yet: the first is made after midnight".to_owned()),
@@ -279,7 +276,7 @@ impl Daily {
     }
 
     async fn attempt(&self, about: &str, revision: u64) -> Result<Sent, SendError> {
-        let ours = |why: RequestError| SendError::from(why.to_string());
+        let ours = |why: NodeError| SendError::from(why.to_string());
         let stored = self.stored(about, revision).await.map_err(ours)?;
         let to = self
             .receivers

@@ -9,10 +9,11 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
 use rebound_core::write::DocumentSent;
 
-use crate::backend::{Receivers, SendError, wall_us};
+use crate::backend::{NodeError, Receivers, SendError, wall_us};
 use crate::daily::{DAILY, Daily};
 use crate::documents::DocumentStore;
 use crate::pauses::pauses;
+use crate::revisions::unpack;
 use crate::webhooks::{Message, Webhooks};
 
 pub mod lanes;
@@ -55,9 +56,15 @@ pub struct Deliveries {
 }
 
 impl Deliveries {
-    /// True if the environment's reports must be sent.
-    pub async fn has_receiver(&self, environment: &str) -> Result<bool, RequestError> {
-        Ok(self.receivers.has_bucket() || self.webhooks.get(environment).await?.is_some())
+    /// True if the environment's reports must be sent. They wait for a damaged webhook until it is set again.
+    pub async fn has_receiver(&self, environment: &str) -> Result<bool, NodeError> {
+        if self.receivers.has_bucket() {
+            return Ok(true);
+        }
+        match self.webhooks.get(environment).await {
+            Err(NodeError::Unreadable(_)) => Ok(true),
+            webhook => Ok(webhook?.is_some()),
+        }
     }
 
     /// Sends a report to both receivers, each at its own pace, and then records the outcome in the log. After a failover
@@ -90,7 +97,7 @@ impl Deliveries {
                 sent,
             };
             match self.documents.write(&environment, outcome).await {
-                Ok(()) | Err(RequestError::NotLeader { .. }) => return,
+                Ok(()) | Err(NodeError::Refused(RequestError::NotLeader { .. })) => return,
                 Err(why) => {
                     tracing::warn!(environment, name, revision, %why, "a delivery is not recorded yet")
                 }
@@ -144,7 +151,7 @@ impl Deliveries {
     }
 
     /// Sends a report once. An error is the cluster's, not the receiver's.
-    async fn attempt(&self, to: Receiver, delivery: Delivery<'_>) -> Result<Attempt, RequestError> {
+    async fn attempt(&self, to: Receiver, delivery: Delivery<'_>) -> Result<Attempt, NodeError> {
         let Delivery {
             environment,
             visit,
@@ -162,8 +169,11 @@ impl Deliveries {
         let Some(found) = self.documents.open(environment, &name, revision).await? else {
             return Ok(Attempt::Needless);
         };
-        let sent = match (zstd::decode_all(&found.content[..]), webhook) {
-            (Err(why), _) => Err(SendError::from(format!("the report cannot be read: {why}"))),
+        let json = self
+            .documents
+            .intact(environment, &name, revision, unpack(&found.content));
+        let sent = match (json, webhook) {
+            (Err(why), _) => Err(SendError::from(why.to_string())),
             (Ok(json), None) => {
                 let path = format!("reports/{environment}/{visit}/{revision}.json");
                 self.receivers.copy(&path, &json).await

@@ -14,7 +14,11 @@ use rebound_core::types::{Caller, ReplicaId};
 use rebound_core::write::Write;
 use serde::de::DeserializeOwned;
 
-use crate::backend::{Consistency, Load, Node, Origin, Revision};
+use crate::backend::{Consistency, Load, Node, NodeError, Origin, Revision};
+
+mod damage;
+
+pub use damage::unless_damaged;
 
 /// zstd's level for documents: they are small, and speed counts.
 pub const LEVEL: i32 = 3;
@@ -24,11 +28,13 @@ pub const LEVEL: i32 = 3;
 pub struct DocumentStore {
     node: Arc<dyn Node>,
     server: ReplicaId,
+    damage: Arc<damage::Damage>,
 }
 
 impl DocumentStore {
     pub fn new(node: Arc<dyn Node>, server: ReplicaId) -> DocumentStore {
-        DocumentStore { node, server }
+        let damage = Arc::default();
+        DocumentStore { node, server, damage }
     }
 
     /// The origin of this server's own requests.
@@ -43,34 +49,38 @@ impl DocumentStore {
         environment: &str,
         name: &str,
         revision: u64,
-    ) -> Result<Option<Revision>, RequestError> {
+    ) -> Result<Option<Revision>, NodeError> {
         let query = GetDocument {
             name: name.to_owned(),
             revision,
             part: None,
         };
-        match self.load(environment, query).await {
-            Ok(found) if found.content.len() as u64 == found.document.bytes => Ok(Some(found)),
-            // The revision was deleted while it was read. If it was the newest, another may have taken its place.
-            Ok(_) if revision == 0 => Err(RequestError::Unknown),
-            Ok(_) => Ok(None),
-            Err(RequestError::Rejected(CommandError::Missing { .. })) => Ok(None),
-            Err(refused) => Err(refused),
+        let found = match self.load(environment, query).await {
+            Err(why) if matches!(why.rejection(), Some(CommandError::Missing { .. })) => return Ok(None),
+            found => found?,
+        };
+        if found.content.len() as u64 == found.document.bytes {
+            return Ok(Some(found));
+        }
+        if self.kept(environment, name).await?.contains(&found.revision) {
+            return self.intact(environment, name, found.revision, Err("a part of it is lost"));
+        }
+        // The revision was deleted while it was read. If it was the newest, another may have taken its place.
+        match revision {
+            0 => Err(RequestError::Unknown.into()),
+            _ => Ok(None),
         }
     }
 
-    /// Passes on what was decoded from a revision. If that has failed, logs why.
+    /// Passes on what was decoded from a revision. If that has failed, the revision is damaged: raises its alarm.
     pub fn intact<T>(
         &self,
         environment: &str,
         name: &str,
         revision: u64,
         decoded: Result<T, impl Display>,
-    ) -> Result<T, RequestError> {
-        decoded.map_err(|why| {
-            tracing::error!(environment, name, revision, %why, "a document cannot be read");
-            RequestError::Unknown
-        })
+    ) -> Result<T, NodeError> {
+        decoded.map_err(|why| self.damage.raise(environment, name, revision, &why))
     }
 
     /// Like [`Self::open`], for a document in JSON. Returns the revision's number and its content, or else 0 and the
@@ -80,7 +90,7 @@ impl DocumentStore {
         environment: &str,
         name: &str,
         revision: u64,
-    ) -> Result<(u64, T), RequestError> {
+    ) -> Result<(u64, T), NodeError> {
         let Some(found) = self.open(environment, name, revision).await? else {
             return Ok((0, T::default()));
         };
@@ -89,14 +99,14 @@ impl DocumentStore {
     }
 
     /// The numbers of a document's kept revisions, the oldest first.
-    pub async fn kept(&self, environment: &str, name: &str) -> Result<Vec<u64>, RequestError> {
+    pub async fn kept(&self, environment: &str, name: &str) -> Result<Vec<u64>, NodeError> {
         let name = name.to_owned();
         let all = self.read(environment, ListRevisions { name }).await?;
         Ok(all.into_iter().map(|(_, revision, _)| revision).collect())
     }
 
     /// The number of a document's newest revision; 0: there is none.
-    pub async fn newest(&self, environment: &str, name: &str) -> Result<u64, RequestError> {
+    pub async fn newest(&self, environment: &str, name: &str) -> Result<u64, NodeError> {
         Ok(self.kept(environment, name).await?.pop().unwrap_or(0))
     }
 
@@ -105,7 +115,7 @@ impl DocumentStore {
         &self,
         environment: &str,
         prefix: &str,
-    ) -> Result<Vec<(String, u64, Document)>, RequestError> {
+    ) -> Result<Vec<(String, u64, Document)>, NodeError> {
         let mut all: Vec<(String, u64, Document)> = Vec::new();
         loop {
             let query = ListDocuments {
@@ -131,7 +141,7 @@ impl DocumentStore {
         after: u64,
         content: Vec<u8>,
         finish: Finish,
-    ) -> Result<u64, RequestError> {
+    ) -> Result<u64, NodeError> {
         let by = self.origin(environment).by;
         self.put_for(&by, name, after, content, finish).await
     }
@@ -144,7 +154,7 @@ impl DocumentStore {
         after: u64,
         content: Vec<u8>,
         finish: Finish,
-    ) -> Result<u64, RequestError> {
+    ) -> Result<u64, NodeError> {
         let mut origin = Origin::internal(&by.environment, &by.actor);
         origin.by.from.clone_from(&by.from);
         let (mut upload, mut revision, mut finish) = (0, 0, Some(finish));
@@ -164,12 +174,12 @@ impl DocumentStore {
     }
 
     /// Has a change committed and applied.
-    pub async fn write<W: Write>(&self, environment: &str, write: W) -> Result<W::Output, RequestError> {
-        Ok(self.node.write(self.origin(environment), write).await?)
+    pub async fn write<W: Write>(&self, environment: &str, write: W) -> Result<W::Output, NodeError> {
+        self.node.write(self.origin(environment), write).await
     }
 
     /// Reads the cluster's state in an environment.
-    pub async fn read<Q: Query>(&self, environment: &str, query: Q) -> Result<Q::Output, RequestError> {
+    pub async fn read<Q: Query>(&self, environment: &str, query: Q) -> Result<Q::Output, NodeError> {
         let origin = self.origin(environment);
         Ok(self.node.read(origin, Consistency::Current, query).await?.0)
     }
@@ -179,13 +189,13 @@ impl DocumentStore {
         &self,
         environment: &str,
         query: Q,
-    ) -> Result<<Q::Output as Load>::Loaded, RequestError> {
+    ) -> Result<<Q::Output as Load>::Loaded, NodeError> {
         let origin = self.origin(environment);
         Ok(self.node.load(origin, Consistency::Current, query).await?.0)
     }
 }
 
 /// The error which says that there is no `what`.
-pub fn missing(what: String) -> RequestError {
-    RequestError::Rejected(CommandError::Missing { what })
+pub fn missing(what: String) -> NodeError {
+    CommandError::Missing { what }.into()
 }

@@ -137,16 +137,6 @@ pub fn overloaded(what: &'static str) -> RequestError {
     }
 }
 
-/// The error for a worker's refused call. "Not found" is kept for files.
-pub(crate) fn unclaimed(refused: RequestError) -> ApiError {
-    match refused {
-        RequestError::Rejected(CommandError::NotFound { .. }) => {
-            ApiError::denied("claim: this worker holds no such photos")
-        }
-        other => other.into(),
-    }
-}
-
 impl From<RequestError> for ApiError {
     fn from(refused: RequestError) -> ApiError {
         let (code, kind) = match &refused {

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Semaphore};
 
-use crate::backend::{Backend, Digest, FileError, FileStore, Name, Receivers};
+use crate::backend::{Backend, Digest, FileError, FileStore, Name, NodeError, Receivers};
 use crate::catalogues::Catalogues;
 use crate::context::DEFAULT_ENVIRONMENT;
 use crate::documents::DocumentStore;
@@ -111,7 +111,7 @@ impl Facts {
     }
 
     /// The cluster's date in UTC, and all environments; `None` while the cluster's version has no facts.
-    pub(crate) async fn environments(&self) -> Result<Option<(Date, Vec<String>)>, RequestError> {
+    pub(crate) async fn environments(&self) -> Result<Option<(Date, Vec<String>)>, NodeError> {
         let found = self.documents.read(DEFAULT_ENVIRONMENT, FactEnvironments).await?;
         Ok(found.map(|(now, names)| (date(now), names)))
     }
@@ -132,7 +132,7 @@ impl Facts {
         environment: &str,
         name: &str,
         change: impl FnOnce(&mut T),
-    ) -> Result<(), RequestError>
+    ) -> Result<(), NodeError>
     where
         T: Serialize + DeserializeOwned + Default + Clone + PartialEq,
     {
@@ -149,7 +149,7 @@ impl Facts {
     }
 
     /// All days that have facts.
-    pub(crate) async fn days(&self, environment: &str) -> Result<Days, RequestError> {
+    pub(crate) async fn days(&self, environment: &str) -> Result<Days, NodeError> {
         let mut days = Days::new();
         for (name, ..) in self.documents.list(environment, PREFIX).await? {
             if name != PROGRESS {
@@ -159,13 +159,13 @@ impl Facts {
         Ok(days)
     }
 
-    pub(crate) async fn day(&self, environment: &str, date: Date) -> Result<DayFiles, RequestError> {
+    pub(crate) async fn day(&self, environment: &str, date: Date) -> Result<DayFiles, NodeError> {
         let (_, mut days) = self.documents.json::<Days>(environment, &month(date), 0).await?;
         Ok(days.remove(&date).unwrap_or_default())
     }
 
     /// Replaces the lists of these days. The sweep deletes the files that no list names any more.
-    pub(crate) async fn set_days(&self, environment: &str, days: Days) -> Result<(), RequestError> {
+    pub(crate) async fn set_days(&self, environment: &str, days: Days) -> Result<(), NodeError> {
         let mut months: BTreeMap<String, Days> = BTreeMap::new();
         for (date, day) in days {
             months.entry(month(date)).or_default().insert(date, day);
@@ -180,12 +180,12 @@ impl Facts {
         Ok(())
     }
 
-    pub(crate) async fn set_progress(&self, environment: &str, entry: EntryId) -> Result<(), RequestError> {
+    pub(crate) async fn set_progress(&self, environment: &str, entry: EntryId) -> Result<(), NodeError> {
         self.change(environment, PROGRESS, |progress: &mut EntryId| *progress = entry)
             .await
     }
 
-    pub(crate) async fn backlog(&self, environment: &str) -> Result<Backlog, RequestError> {
+    pub(crate) async fn backlog(&self, environment: &str) -> Result<Backlog, NodeError> {
         let (_, since) = self.documents.json::<EntryId>(environment, PROGRESS, 0).await?;
         let mut backlog = Backlog {
             reports: Vec::new(),
@@ -205,7 +205,7 @@ impl Facts {
     }
 
     /// The files that the sweep must keep.
-    pub async fn used(&self, environment: &str) -> Result<Vec<Digest>, RequestError> {
+    pub async fn used(&self, environment: &str) -> Result<Vec<Digest>, NodeError> {
         let days = self.days(environment).await?;
         let files = days.values().flat_map(DayFiles::all);
         Ok(files.filter_map(|file| file.digest.parse().ok()).collect())

@@ -7,8 +7,8 @@ use crate::authz::{READ, READ_REPORT, Rule, SUBMIT};
 use crate::backend::{DIGESTS_MAX, FileError, Name, Parts};
 use crate::call::calls;
 use crate::context::{CallContext, Principal};
-use crate::error::{ApiError, ErrorCode, unclaimed};
-use crate::galleries::GalleryError;
+use crate::error::{ApiError, ErrorCode};
+use crate::galleries::{GalleryError, unclaimed};
 use crate::service::Service;
 use crate::uploads::{may_cut, photo_for_worker};
 

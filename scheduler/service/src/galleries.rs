@@ -10,17 +10,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rebound_core::query::GetRunOwner;
-use rebound_core::reply::RequestError;
+use rebound_core::reply::CommandError;
 use rebound_core::types::{Index, JobId, SECOND};
 use rebound_proto::v1;
 use rebound_proto::v1::gallery_reply::Next;
 use rebound_proto::v1::gallery_request::News;
 use tokio::sync::Notify;
 
-use crate::backend::{Backend, Consistency, Digest, FileError, FileStore, Name, Node};
+use crate::backend::{Backend, Consistency, Digest, FileError, FileStore, Name, Node, NodeError};
 use crate::catalogues::Catalogues;
 use crate::context::DEFAULT_ENVIRONMENT;
 use crate::documents::DocumentStore;
+use crate::error::ApiError;
 use crate::pictures::{Picture, Pictures, Source};
 use crate::threads::Threads;
 
@@ -47,10 +48,18 @@ const CROPS_MAX: usize = 1_000;
 pub enum GalleryError {
     /// The cluster's state cannot be read or written.
     #[error(transparent)]
-    Refused(#[from] RequestError),
+    Refused(#[from] NodeError),
     /// The file store has failed, or a digest is none.
     #[error(transparent)]
     File(#[from] FileError),
+}
+
+/// The error for a worker's refused call. "Not found" is kept for files.
+pub fn unclaimed(refused: NodeError) -> ApiError {
+    match refused.rejection() {
+        Some(CommandError::NotFound { .. }) => ApiError::denied("claim: this worker holds no such photos"),
+        _ => refused.into(),
+    }
 }
 
 /// Which gallery is meant: an environment, the digest of a recogniser, and what the worker can read.
@@ -150,7 +159,7 @@ impl Galleries {
 
     /// The environment whose files a worker may use: that of the run that it holds, or of the gallery that it builds.
     /// Any server answers, from the entries that it has applied.
-    pub async fn environment(&self, claim: &v1::Claim) -> Result<String, RequestError> {
+    pub async fn environment(&self, claim: &v1::Claim) -> Result<String, NodeError> {
         let is_held = |lease: &Lease| lease.is_of(claim) && Instant::now() < lease.until;
         let has_lease = |(_, one): &(&Key, &GalleryState)| one.lease.as_ref().is_some_and(is_held);
         if let Some(((environment, ..), _)) = self.memory().iter().find(has_lease) {

@@ -12,7 +12,6 @@ use rebound_api::text::time;
 use rebound_core::codec::{client, fleet, settings};
 use rebound_core::command::Finish;
 use rebound_core::query::{GetFleet, GetRolls, GetSettings, ListMembers, ListWorkers};
-use rebound_core::reply::RequestError;
 use rebound_core::state::generations::GenerationState;
 use rebound_core::types::SECOND;
 use rebound_core::version::ROLLS;
@@ -20,7 +19,7 @@ use rebound_ec2::inventory::Images;
 use rebound_proto::v1;
 use tokio::sync::Mutex;
 
-use crate::backend::{Account, Digest, FileError, FileStore, Name, Survey};
+use crate::backend::{Account, Digest, FileError, FileStore, Name, NodeError, Survey};
 use crate::context::PROBE_ENVIRONMENT;
 use crate::documents::DocumentStore;
 use crate::error::{ApiError, ErrorCode};
@@ -76,7 +75,7 @@ impl Inventories {
     }
 
     /// The files that the sweep must keep.
-    pub async fn used(&self, environment: &str) -> Result<Vec<Digest>, RequestError> {
+    pub async fn used(&self, environment: &str) -> Result<Vec<Digest>, NodeError> {
         if environment != ENVIRONMENT {
             return Ok(Vec::new());
         }
@@ -147,7 +146,7 @@ impl Inventories {
     }
 
     /// Each day that has a copy, with the file's digest, the oldest first.
-    async fn copies(&self) -> Result<Vec<(String, String)>, RequestError> {
+    async fn copies(&self) -> Result<Vec<(String, String)>, NodeError> {
         let all = self.documents.list(ENVIRONMENT, PREFIX).await?.into_iter();
         let copies = all.map(|(name, _, one)| (name.trim_start_matches(PREFIX).to_owned(), one.note));
         Ok(copies.collect())

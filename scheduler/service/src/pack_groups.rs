@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rebound_core::query::{GetVisitPhotos, ListReports, WrittenReport};
-use rebound_core::reply::RequestError;
 use rebound_core::types::Time;
 use rebound_proto::v1;
 use rebound_shelf::report::{PhotoShelf, Report, SURE};
@@ -14,6 +13,7 @@ use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Facing;
 use tokio::sync::Semaphore;
 
+use crate::backend::NodeError;
 use crate::documents::DocumentStore;
 use crate::pictures::variety::Appearance;
 use crate::results::seen;
@@ -63,7 +63,7 @@ impl Doubts {
     }
 
     /// The packs of an environment's latest visits.
-    pub async fn recent(&self, environment: &str) -> Result<Packs, RequestError> {
+    pub async fn recent(&self, environment: &str) -> Result<Packs, NodeError> {
         let (at, mut all) = (Time(u64::MAX), Packs::default());
         let query = ListReports::Before { at, limit: 0 };
         let mut written = self.documents.read(environment, query).await?.reports;
@@ -71,7 +71,7 @@ impl Doubts {
         for one in written.into_iter().take(VISITS_MAX) {
             let packs = match self.of_visit(environment, one).await {
                 // The visit has expired since it was listed.
-                Err(RequestError::Rejected(_)) => continue,
+                Err(why) if why.rejection().is_some() => continue,
                 packs => packs?,
             };
             all.without_photo += packs.without_photo;
@@ -84,7 +84,7 @@ impl Doubts {
         Ok(all)
     }
 
-    async fn of_visit(&self, environment: &str, written: WrittenReport) -> Result<Packs, RequestError> {
+    async fn of_visit(&self, environment: &str, written: WrittenReport) -> Result<Packs, NodeError> {
         let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let kept = kept_photos(&self.documents, environment, &written.visit).await?;
         let key = (
@@ -123,7 +123,7 @@ pub async fn kept_photos(
     documents: &DocumentStore,
     environment: &str,
     visit: &str,
-) -> Result<BTreeSet<u64>, RequestError> {
+) -> Result<BTreeSet<u64>, NodeError> {
     let visit = visit.to_owned();
     let photos = documents.read(environment, GetVisitPhotos { visit }).await?;
     let kept = photos.iter().filter(|one| one.photo.file().is_some());

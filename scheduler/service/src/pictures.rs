@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use rebound_core::command::Finish;
-use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::reply::RequestError;
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Caller;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::backend::NodeError;
 use crate::catalogues::Catalogues;
 use crate::documents::{DocumentStore, LEVEL};
 
@@ -196,13 +197,13 @@ impl Pictures {
     }
 
     /// A number that grows whenever [`Pictures::used`] may have changed. Reads nothing from the disk.
-    pub async fn version(&self, environment: &str) -> Result<u64, RequestError> {
+    pub async fn version(&self, environment: &str) -> Result<u64, NodeError> {
         let shards = self.shards(environment).await?;
         Ok(self.documents.newest(environment, CATALOGUE).await? + shards.values().sum::<u64>())
     }
 
     /// The pictures that recognition uses in an environment, pack shots first: at most [`PICTURES_MAX`].
-    pub async fn used(&self, environment: &str) -> Result<Vec<Picture>, RequestError> {
+    pub async fn used(&self, environment: &str) -> Result<Vec<Picture>, NodeError> {
         let catalogue = self.catalogues.open(environment, 0).await?.unwrap_or_default();
         let learnt = with_problems(&catalogue, self.all_learnt(environment).await?);
         let pack_shots = catalogue.products.iter().flat_map(|product| {
@@ -222,7 +223,7 @@ impl Pictures {
     }
 
     /// All learnt pictures in the order of their ids, each with the reason why [`Pictures::used`] leaves it out.
-    pub async fn learnt(&self, environment: &str) -> Result<Vec<(Learnt, Option<String>)>, RequestError> {
+    pub async fn learnt(&self, environment: &str) -> Result<Vec<(Learnt, Option<String>)>, NodeError> {
         let index = self.catalogues.newest_index(environment).await?;
         Ok(with_problems(
             index.catalogue(),
@@ -237,7 +238,7 @@ impl Pictures {
         environment: &str,
         id: &str,
         cut: Result<String, String>,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), NodeError> {
         let crop = cut.map_or_else(
             |why| Crop::Failed(why.chars().take(PROBLEM_MAX).collect()),
             Crop::Stored,
@@ -253,7 +254,7 @@ impl Pictures {
     }
 
     /// Removes learnt pictures. Unknown ids are skipped.
-    pub async fn remove_learnt(&self, by: &Caller, ids: &[String]) -> Result<(), RequestError> {
+    pub async fn remove_learnt(&self, by: &Caller, ids: &[String]) -> Result<(), NodeError> {
         for shard in self.shards(&by.environment).await?.keys() {
             if ids.iter().any(|id| shard_of_id(id) == shard) {
                 let remove = |all: &mut Vec<Learnt>| all.retain(|one| !ids.contains(&one.id));
@@ -270,13 +271,13 @@ impl Pictures {
         visit: &str,
         sku: &str,
         new: Option<&Learnt>,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), NodeError> {
         let learn = |all: &mut Vec<Learnt>| replace(all, visit, sku, new);
         self.change(by, &shard(sku), learn).await
     }
 
     /// Learns these packs, and no longer what they were called before. Safe to repeat.
-    pub async fn name_packs(&self, by: &Caller, new: &[Learnt]) -> Result<(), RequestError> {
+    pub async fn name_packs(&self, by: &Caller, new: &[Learnt]) -> Result<(), NodeError> {
         let _turn = self.teaching.lock().await;
         let mut earlier = self.all_learnt(&by.environment).await?;
         earlier.retain(|one| {
@@ -289,7 +290,7 @@ impl Pictures {
     }
 
     /// Learns those of these pictures that are not known. The first counts as the newest.
-    async fn add_learnt(&self, by: &Caller, new: &[Learnt]) -> Result<(), RequestError> {
+    async fn add_learnt(&self, by: &Caller, new: &[Learnt]) -> Result<(), NodeError> {
         let shards: BTreeSet<&str> = new.iter().map(|one| shard_of_id(&one.id)).collect();
         for shard in shards {
             let add = |all: &mut Vec<Learnt>| {
@@ -311,7 +312,7 @@ impl Pictures {
         by: &Caller,
         shard: &str,
         change: impl Fn(&mut Vec<Learnt>),
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), NodeError> {
         let name = format!("{LEARNT}{shard}");
         loop {
             let (after, before) = self.open_shard(&by.environment, shard).await?;
@@ -327,20 +328,20 @@ impl Pictures {
                 .documents
                 .put_for(by, &name, after, content, Finish::default());
             match written.await {
-                Err(RequestError::Rejected(CommandError::Changed { .. })) => {}
+                Err(why) if why.is_changed() => {}
                 written => return written.map(drop),
             }
         }
     }
 
-    pub async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, RequestError> {
+    pub async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, NodeError> {
         let shards = self.shards(environment).await?;
         let opened = try_join_all(shards.keys().map(|shard| self.open_shard(environment, shard))).await?;
         Ok(opened.into_iter().flat_map(|(_, all)| all).collect())
     }
 
     /// The revision of one document of the list, and its pictures, oldest first.
-    async fn open_shard(&self, environment: &str, shard: &str) -> Result<(u64, Vec<Learnt>), RequestError> {
+    async fn open_shard(&self, environment: &str, shard: &str) -> Result<(u64, Vec<Learnt>), NodeError> {
         let name = format!("{LEARNT}{shard}");
         let Some(found) = self.documents.open(environment, &name, 0).await? else {
             return Ok((0, Vec::new()));
@@ -351,7 +352,7 @@ impl Pictures {
     }
 
     /// The shards that have a document, each with its newest revision.
-    async fn shards(&self, environment: &str) -> Result<BTreeMap<String, u64>, RequestError> {
+    async fn shards(&self, environment: &str) -> Result<BTreeMap<String, u64>, NodeError> {
         let all = self.documents.list(environment, LEARNT).await?;
         Ok(all
             .into_iter()

@@ -15,6 +15,7 @@ use rebound_shelf::visit::{Answer, Visit};
 use serde::{Deserialize, Serialize};
 
 use crate::answers::all_answers;
+use crate::backend::NodeError;
 use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
 use crate::documents::{DocumentStore, LEVEL};
@@ -55,7 +56,7 @@ pub struct Reports {
 
 impl Reports {
     /// Does what the core has ordered for a visit: the summary of its newest report, its next report, or both.
-    pub async fn make(&self, environment: &str, id: &str) -> Result<(), RequestError> {
+    pub async fn make(&self, environment: &str, id: &str) -> Result<(), NodeError> {
         let visit = VisitRef::Id(id.to_owned());
         let query = GetVisit { visit };
         let mut view = self.documents.read(environment, query.clone()).await?;
@@ -79,7 +80,7 @@ impl Reports {
         environment: &str,
         view: &VisitView,
         refresh: bool,
-    ) -> Result<Made, RequestError> {
+    ) -> Result<Made, NodeError> {
         let update = self.update(environment, view, refresh);
         if refresh {
             return update.await;
@@ -90,7 +91,7 @@ impl Reports {
     }
 
     /// Does the work of [`Self::current`].
-    async fn update(&self, environment: &str, view: &VisitView, refresh: bool) -> Result<Made, RequestError> {
+    async fn update(&self, environment: &str, view: &VisitView, refresh: bool) -> Result<Made, NodeError> {
         let (id, newest) = (&view.row.id, view.row.report);
         let mut situation = Situation::of(view, refresh);
         if situation.depends_on_content() {
@@ -134,7 +135,7 @@ impl Reports {
         view: &VisitView,
         catalogue: u64,
         answers: Vec<Answer>,
-    ) -> Result<Report, RequestError> {
+    ) -> Result<Report, NodeError> {
         let mut photos = Vec::new();
         for job in &view.jobs {
             add_photos(&self.documents, environment, job, &mut photos).await?;
@@ -181,11 +182,7 @@ impl Reports {
     }
 
     /// What the store had and lacked at the visit before this one.
-    async fn last_range(
-        &self,
-        environment: &str,
-        visit: &str,
-    ) -> Result<BTreeMap<String, bool>, RequestError> {
+    async fn last_range(&self, environment: &str, visit: &str) -> Result<BTreeMap<String, bool>, NodeError> {
         let id = visit.to_owned();
         match self.documents.read(environment, GetVisitBefore { id }).await? {
             Some(last) => Ok(self.revisions.report(environment, &last, 0).await?.range()),
@@ -200,13 +197,13 @@ impl Reports {
         view: &VisitView,
         mut report: Report,
         answers: u64,
-    ) -> Result<Made, RequestError> {
+    ) -> Result<Made, NodeError> {
         let (id, after) = (&view.row.id, view.row.report);
         report.revision = number(after + 1);
         let pack = move || {
             let made = Made::of(&report)?;
             let content = zstd::bulk::compress(&made.json, LEVEL).map_err(|_| RequestError::Unknown)?;
-            Ok::<_, RequestError>((report, made, content))
+            Ok::<_, NodeError>((report, made, content))
         };
         let (mut report, made, content) = self.threads.in_turn(pack).await??;
         let catalogue = report.catalogue;
@@ -222,7 +219,7 @@ impl Reports {
         self.revisions.note_stored(environment);
         let made = match written {
             Ok(_) => made,
-            Err(RequestError::Rejected(CommandError::Changed { .. })) => {
+            Err(why) if why.is_changed() => {
                 let newest = self.revisions.get(environment, id, 0).await?;
                 report = self.revisions.parse(environment, id, &newest)?;
                 newest
@@ -236,12 +233,7 @@ impl Reports {
     }
 
     /// Tells the core what a stored report says about its visit.
-    async fn summarise(
-        &self,
-        environment: &str,
-        view: &VisitView,
-        report: &Report,
-    ) -> Result<(), RequestError> {
+    async fn summarise(&self, environment: &str, view: &VisitView, report: &Report) -> Result<(), NodeError> {
         // Another writer's revision may have jobs that are newer than the view.
         let is_covered = report.shelves.iter().all(|photo| photo.job <= view.covers);
         let summary = Summary {

@@ -3,13 +3,12 @@
 use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_core::query::{GetPhotos, GetResults, JobView};
 use rebound_core::records::ResultRecord;
-use rebound_core::reply::RequestError;
 use rebound_core::types::JobId;
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Confirmed, Outcome, Photo};
 use rebound_text::hide_signature;
 
-use crate::backend::{PhotoList, ResultsPage};
+use crate::backend::{NodeError, PhotoList, ResultsPage};
 use crate::documents::DocumentStore;
 
 /// Adds the photos of a job, each with its result if it has one. The results are not parsed yet.
@@ -18,7 +17,7 @@ pub async fn add_photos(
     environment: &str,
     job: &JobView,
     photos: &mut Vec<(Photo, Option<ResultRecord>)>,
-) -> Result<(), RequestError> {
+) -> Result<(), NodeError> {
     let (id, begin) = (job.id, photos.len());
     let mut next = Some(0);
     while let Some(first) = next {
@@ -64,14 +63,14 @@ pub async fn seen(
     environment: &str,
     job: u64,
     task: u64,
-) -> Result<Recognised, RequestError> {
+) -> Result<Recognised, NodeError> {
     let query = GetResults {
         job: JobId(job),
         first: task,
         limit: 1,
     };
     let found = match documents.load(environment, query).await {
-        Err(RequestError::Rejected(_)) => None,
+        Err(why) if why.rejection().is_some() => None,
         page => page?.results.pop().filter(|(found, ..)| *found == task),
     };
     let seen = found.and_then(|(.., result)| Recognised::parse(&result.output.plain()).ok());
@@ -83,7 +82,7 @@ pub async fn whole_uri(
     documents: &DocumentStore,
     environment: &str,
     pack: &Confirmed,
-) -> Result<String, RequestError> {
+) -> Result<String, NodeError> {
     let query = GetPhotos {
         job: JobId(pack.job),
         task: pack.task,
@@ -93,7 +92,7 @@ pub async fn whole_uri(
             let found = (first..).zip(photos.iter()).find(|(task, _)| *task == pack.task);
             Ok(found.map_or(pack.uri.as_str(), |(_, uri)| uri).to_owned())
         }
-        Err(RequestError::Rejected(_)) => Ok(pack.uri.clone()),
+        Err(why) if why.rejection().is_some() => Ok(pack.uri.clone()),
         Err(refused) => Err(refused),
     }
 }

@@ -7,7 +7,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
 use rebound_shelf::report::{Language, Report};
 
-use crate::backend::Revision;
+use crate::backend::{NodeError, Revision};
 use crate::documents::{DocumentStore, missing};
 use crate::threads::Threads;
 
@@ -19,7 +19,7 @@ pub struct Made {
 }
 
 impl Made {
-    pub fn of(report: &Report) -> Result<Made, RequestError> {
+    pub fn of(report: &Report) -> Result<Made, NodeError> {
         Ok(Made {
             revision: report.revision.into(),
             json: serde_json::to_vec(report).map_err(|_| RequestError::Unknown)?,
@@ -46,30 +46,25 @@ impl Revisions {
     }
 
     /// A stored revision of a visit's report; revision 0 means the newest.
-    pub async fn get(&self, environment: &str, visit: &str, revision: u64) -> Result<Made, RequestError> {
+    pub async fn get(&self, environment: &str, visit: &str, revision: u64) -> Result<Made, NodeError> {
         let name = format!("{REPORT}{visit}");
         let found = self.documents.open(environment, &name, revision).await?;
         let Revision {
             revision, content, ..
         } = found.ok_or_else(|| missing(format!("report {revision} of visit {visit}")))?;
-        let read = zstd::decode_all(&content[..]).map(|json| Made { revision, json });
+        let read = unpack(&content).map(|json| Made { revision, json });
         self.documents.intact(environment, &name, revision, read)
     }
 
     /// Like [`Self::get`], and parses the report on another thread.
-    pub async fn report(
-        &self,
-        environment: &str,
-        visit: &str,
-        revision: u64,
-    ) -> Result<Report, RequestError> {
+    pub async fn report(&self, environment: &str, visit: &str, revision: u64) -> Result<Report, NodeError> {
         let made = self.get(environment, visit, revision).await?;
         let (revisions, environment, visit) = (self.clone(), environment.to_owned(), visit.to_owned());
         let parse = move || revisions.parse(&environment, &visit, &made);
         self.threads.in_turn(parse).await?
     }
 
-    pub fn parse(&self, environment: &str, visit: &str, made: &Made) -> Result<Report, RequestError> {
+    pub fn parse(&self, environment: &str, visit: &str, made: &Made) -> Result<Report, NodeError> {
         let (name, read) = (format!("{REPORT}{visit}"), serde_json::from_slice(&made.json));
         self.documents.intact(environment, &name, made.revision, read)
     }
@@ -81,7 +76,7 @@ impl Revisions {
         visit: &str,
         made: Made,
         language: Language,
-    ) -> Result<Made, RequestError> {
+    ) -> Result<Made, NodeError> {
         let (revisions, environment, visit) = (self.clone(), environment.to_owned(), visit.to_owned());
         let translate = move || {
             let mut report = revisions.parse(&environment, &visit, &made)?;
@@ -104,4 +99,11 @@ impl Revisions {
     pub fn take_stored(&self) -> BTreeSet<String> {
         std::mem::take(&mut self.stored.lock().unwrap_or_else(PoisonError::into_inner))
     }
+}
+
+/// The JSON in a report's document. Its syntax is checked here, because callers and receivers get it unparsed.
+pub fn unpack(content: &[u8]) -> std::io::Result<Vec<u8>> {
+    let json = zstd::decode_all(content)?;
+    serde_json::from_slice::<serde::de::IgnoredAny>(&json)?;
+    Ok(json)
 }

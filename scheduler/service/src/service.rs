@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use rebound_core::command::AuditedCall;
 use rebound_core::query::{Freshness, Query};
 use rebound_core::reply::RequestError;
@@ -133,10 +133,17 @@ impl Service {
         }
     }
 
-    /// Whenever this server leads, makes the daily reports and keeps a copy of the inventory each day. `clock_rate` is the
-    /// speed of the cluster's clock.
+    /// Whenever this server leads, makes the daily reports, keeps a copy of the inventory each day, and warns of damaged
+    /// documents. `clock_rate` is the speed of the cluster's clock.
     pub async fn lead(self: Arc<Self>, clock_rate: u64, leader: watch::Receiver<Option<ReplicaId>>) {
-        let work = || join(self.daily.lead(), self.inventories.lead(clock_rate));
+        let (daily, inventories, documents) = (&self.daily, &self.inventories, &self.documents);
+        let work = || {
+            join3(
+                daily.lead(),
+                inventories.lead(clock_rate),
+                documents.watch_damage(),
+            )
+        };
         while_leading(self.host.id(), leader, work).await;
     }
 

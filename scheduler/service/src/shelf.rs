@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rebound_core::command::{Finish, Part};
 use rebound_core::limits::LIST_MAX;
 use rebound_core::query::{GetDocument, GetUpload, ListReports, ListRevisions};
-use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::reply::CommandError;
 use rebound_core::state::Document;
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Time;
@@ -15,9 +15,10 @@ use rebound_shelf::pack::{pack, unpack};
 use rebound_shelf::report::Language;
 
 use crate::authz::{OPERATE, READ, READ_REPORT, READ_VISIT, SUBMIT, VISIT, allow};
-use crate::backend::Consistency;
+use crate::backend::{Consistency, NodeError};
 use crate::call::calls;
 use crate::context::CallContext;
+use crate::documents::unless_damaged;
 use crate::error::ApiError;
 use crate::pictures::Learnt;
 use crate::revisions::Made;
@@ -145,18 +146,17 @@ async fn keep_pack_shots(
     call: &CallContext,
     last: &v1::WriteCatalogueRequest,
     mut new: Catalogue,
-) -> Result<Option<u64>, RequestError> {
+) -> Result<Option<u64>, NodeError> {
     let note: serde_json::Value = serde_json::from_str(&last.note).unwrap_or_default();
     let knows_pictures = new.picture_count() > 0 || note.get("pictures").is_some();
     if knows_pictures || last.after == 0 {
         return Ok(None);
     }
     let environment = call.environment();
-    let Some(found) = service.documents.open(environment, CATALOGUE, last.after).await? else {
+    let Some(old) = unless_damaged(service.catalogues.open(environment, last.after).await)? else {
         return Ok(None);
     };
     let with_pack_shots = move || {
-        let old = unpack(&found.content).ok()?;
         for product in &mut new.products {
             let before = old.product(&product.sku);
             product.pictures = before.map(|one| one.pictures.clone()).unwrap_or_default();

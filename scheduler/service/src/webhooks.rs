@@ -16,7 +16,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::backend::{Receivers, SendError, wall_us};
+use crate::backend::{NodeError, Receivers, SendError, wall_us};
 use crate::documents::DocumentStore;
 
 /// Name of the document that stores an environment's webhook.
@@ -171,7 +171,7 @@ pub struct Webhooks {
 
 impl Webhooks {
     /// The environment's webhook; `None`: it has none.
-    pub async fn get(&self, environment: &str) -> Result<Option<Webhook>, RequestError> {
+    pub async fn get(&self, environment: &str) -> Result<Option<Webhook>, NodeError> {
         let (_, webhook) = self.documents.json(environment, WEBHOOK, 0).await?;
         Ok(webhook)
     }
@@ -182,7 +182,7 @@ impl Webhooks {
         environment: &str,
         webhook: Webhook,
         message: &Message<'_>,
-    ) -> Result<Result<(), SendError>, RequestError> {
+    ) -> Result<Result<(), SendError>, NodeError> {
         if webhook.disabled {
             let why = "the receiver answered 410 Gone, so the webhook is disabled until it is set again";
             return Ok(Err(why.to_owned().into()));
@@ -195,7 +195,7 @@ impl Webhooks {
     }
 
     /// Sets the environment's webhook; `None` removes it.
-    pub async fn set(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), RequestError> {
+    pub async fn set(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), NodeError> {
         let after = self.documents.newest(&by.environment, WEBHOOK).await?;
         let content = serde_json::to_vec(&webhook).map_err(|_| RequestError::Unknown)?;
         // The audit log shows the note.
@@ -212,7 +212,7 @@ impl Webhooks {
     }
 
     /// Disables a webhook whose receiver is gone, unless somebody has changed it meanwhile.
-    async fn disable(&self, environment: &str, mut gone: Webhook) -> Result<(), RequestError> {
+    async fn disable(&self, environment: &str, mut gone: Webhook) -> Result<(), NodeError> {
         let (after, stored): (u64, Option<Webhook>) = self.documents.json(environment, WEBHOOK, 0).await?;
         if stored.as_ref() != Some(&gone) {
             return Ok(());

@@ -207,6 +207,8 @@ pub const GROUPS: &[Group] = groups! {
         /// Files that fewer than two answering servers had at the last sweep; `NaN` while it counts anew. It should be
         /// 0
         Gauge rebound_files_lacking_copies;
+        /// Revisions of reports, catalogues and other documents that the leader could not read. The log names them
+        Gauge rebound_documents_damaged;
         /// Reports that were taken in as head office's facts
         Counter rebound_insight_visits_total;
         /// Failures to write facts or to copy them to the bucket; the log says why

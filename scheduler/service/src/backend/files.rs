@@ -14,6 +14,7 @@ use rebound_core::types::{Caller, ReplicaId, Time};
 use rebound_proto::v1;
 use sha2::{Digest as _, Sha256};
 
+use super::node::NodeError;
 use crate::error::{ApiError, ErrorCode};
 
 /// Largest file, in bytes.
@@ -94,7 +95,7 @@ pub trait UploadFates: Send + Sync {
 #[async_trait]
 pub trait FileUsage: Send {
     /// The files that an environment refers to.
-    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, RequestError>;
+    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, NodeError>;
     /// Forgets what it remembers about other environments than these.
     fn retain(&mut self, environments: &BTreeSet<String>);
 }

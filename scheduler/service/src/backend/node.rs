@@ -8,8 +8,8 @@ use bytes::Bytes;
 use rebound_core::limits::REQUEST_TIMEOUT;
 use rebound_core::query::{Freshness, Query};
 use rebound_core::replica::{Answer, DocumentTask, Mismatch, Request, Status};
-use rebound_core::reply::RequestError;
-use rebound_core::types::{Caller, ReplicaId, TraceId};
+use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::types::{Caller, JobId, ReplicaId, TraceId};
 use rebound_core::write::Write;
 use rebound_proto::v1;
 use tokio::sync::{mpsc, oneshot};
@@ -66,12 +66,33 @@ impl Consistency {
 pub enum NodeError {
     #[error(transparent)]
     Refused(#[from] RequestError),
-    /// A record on disk cannot be read.
+    /// A record or a document is damaged. Asking again does not help.
     #[error("{0}")]
     Unreadable(String),
     /// The core has a bug.
     #[error(transparent)]
     Mismatch(#[from] Mismatch),
+}
+
+impl NodeError {
+    /// The rule that the request breaks, if that is the error.
+    pub fn rejection(&self) -> Option<&CommandError> {
+        match self {
+            NodeError::Refused(RequestError::Rejected(why)) => Some(why),
+            _ => None,
+        }
+    }
+
+    /// True if somebody else has written the document meanwhile.
+    pub fn is_changed(&self) -> bool {
+        matches!(self.rejection(), Some(CommandError::Changed { .. }))
+    }
+}
+
+impl From<CommandError> for NodeError {
+    fn from(rejected: CommandError) -> NodeError {
+        RequestError::Rejected(rejected).into()
+    }
 }
 
 impl From<NodeError> for ApiError {
@@ -160,13 +181,7 @@ impl dyn Node {
 impl From<LoadError> for NodeError {
     fn from(error: LoadError) -> NodeError {
         match error {
-            LoadError::JobGone(job) => {
-                let gone = rebound_core::reply::CommandError::NotFound {
-                    what: "job",
-                    id: job.0,
-                };
-                RequestError::Rejected(gone).into()
-            }
+            LoadError::JobGone(JobId(id)) => CommandError::NotFound { what: "job", id }.into(),
             LoadError::Unreadable(why) => NodeError::Unreadable(why),
         }
     }

@@ -7,6 +7,8 @@ use rebound_core::reply::RequestError;
 use rebound_shelf::read::Index;
 use tokio::sync::OnceCell;
 
+use crate::backend::NodeError;
+
 /// Maximum number of catalogues that are kept in memory. One of 50 000 products takes some tens of megabytes.
 const INDEXES_MAX: usize = 16;
 
@@ -28,9 +30,9 @@ impl Indexes {
         environment: &str,
         revision: u64,
         prepare: impl FnOnce() -> F + Send + 'static,
-    ) -> Result<Arc<Index>, RequestError>
+    ) -> Result<Arc<Index>, NodeError>
     where
-        F: Future<Output = Result<Arc<Index>, RequestError>> + Send,
+        F: Future<Output = Result<Arc<Index>, NodeError>> + Send,
     {
         let place = self.slot(environment, revision);
         if let Some(index) = place.get() {

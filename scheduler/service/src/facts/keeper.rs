@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::civil::Date;
-use rebound_core::state::visits::REPORT;
 use rebound_insight::{Builder, Day, InsightError, Table, export, files_to_merge};
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::report::Report;
 use tokio::time::Instant;
 
 use super::{DayFiles, Days, Facts, Stored};
+use crate::backend::NodeError;
+use crate::documents::unless_damaged;
 use crate::error::{ApiError, ErrorCode};
 
 /// Shortest pause between two rounds.
@@ -32,7 +33,7 @@ const BATCH: usize = 200;
 /// The catalogue with which the last report of an older version was completed.
 struct Known {
     revision: u64,
-    /// False if that revision is deleted, and this is the newest.
+    /// False if that revision is deleted or damaged, and this is the newest.
     is_own: bool,
     catalogue: Arc<Catalogue>,
 }
@@ -165,26 +166,13 @@ impl Facts {
         visit: &str,
         known: &mut Option<Known>,
     ) -> Result<Option<Report>, ApiError> {
-        let Some(found) = self
-            .documents
-            .open(environment, &format!("{REPORT}{visit}"), 0)
-            .await?
-        else {
-            return Ok(None);
-        };
-        let parse = move || {
-            Ok::<Report, std::io::Error>(serde_json::from_slice(&zstd::decode_all(&found.content[..])?)?)
-        };
-        let mut report = match self.compute(move || Ok(parse())).await? {
-            Ok(report) => report,
-            Err(why) => {
-                failed(
-                    environment,
-                    &format!("visit {visit}: {why}"),
-                    "a report cannot be read, and gives no facts",
-                );
+        let mut report = match self.revisions.report(environment, visit, 0).await {
+            Err(why) if why.rejection().is_some() => return Ok(None),
+            Err(NodeError::Unreadable(why)) => {
+                failed(environment, &why, "a report cannot be read, and gives no facts");
                 return Ok(None);
             }
+            report => report?,
         };
         if !report.assortment.is_empty() || report.catalogue == 0 {
             return Ok(Some(report));
@@ -202,7 +190,7 @@ impl Facts {
     }
 
     async fn catalogue(&self, environment: &str, revision: u64) -> Result<Known, ApiError> {
-        let mut found = self.catalogues.open(environment, revision).await?;
+        let mut found = unless_damaged(self.catalogues.open(environment, revision).await)?;
         let is_own = found.is_some();
         if !is_own {
             found = self.catalogues.open(environment, 0).await?;

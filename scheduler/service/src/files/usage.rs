@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::CATALOGUE;
 
-use crate::backend::{Digest, FileUsage};
+use crate::backend::{Digest, FileUsage, NodeError};
 use crate::galleries::files_of;
 use crate::service::Service;
 
@@ -38,7 +38,7 @@ impl FileUsage for Usage {
 
     /// The files that an environment refers to: the pictures of all kept catalogues, learnt pictures, galleries, facts
     /// and inventories.
-    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, RequestError> {
+    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, NodeError> {
         let service = &self.service;
         let learnt = service.pictures.all_learnt(environment).await?.into_iter();
         let learnt = learnt.filter_map(|one| one.crop.digest());
@@ -62,7 +62,7 @@ impl FileUsage for Usage {
 }
 
 /// The pictures of one revision of a catalogue. An unreadable catalogue is an error, so that its pictures stay.
-async fn pictures(service: &Service, environment: &str, revision: u64) -> Result<Vec<Digest>, RequestError> {
+async fn pictures(service: &Service, environment: &str, revision: u64) -> Result<Vec<Digest>, NodeError> {
     let found = service.catalogues.open(environment, revision).await?;
     let catalogue = found.ok_or(RequestError::Unknown)?;
     let pictures = catalogue.products.iter().flat_map(|product| &product.pictures);

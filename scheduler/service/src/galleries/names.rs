@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use rebound_core::reply::RequestError;
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX, Product};
 
 use super::{Basis, Galleries, GalleryError, Key, orders};
-use crate::backend::Digest;
+use crate::backend::{Digest, NodeError};
 
 /// Maximum number of names in a gallery.
 const NAMES_MAX: usize = 5_000;
@@ -57,7 +56,7 @@ impl Galleries {
         &self,
         environment: &str,
         pictures: usize,
-    ) -> Result<Vec<v1::GalleryPicture>, RequestError> {
+    ) -> Result<Vec<v1::GalleryPicture>, NodeError> {
         let index = self.catalogues.newest_index(environment).await?;
         let names = self.threads.in_turn(move || names(index.catalogue(), pictures));
         Ok(names.await?)

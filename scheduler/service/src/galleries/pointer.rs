@@ -2,14 +2,13 @@
 
 use prost::Message as _;
 use rebound_core::command::Finish;
-use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::{Format, Galleries, GalleryError, Key, count_left_out, files_of};
-use crate::backend::{Digest as FileDigest, FileError, Name};
+use crate::backend::{Digest as FileDigest, FileError, Name, NodeError};
 
 /// The prefix of the documents' names; see [`document`].
 const GALLERY: &str = "gallery/";
@@ -73,11 +72,11 @@ pub(super) struct Pointer {
 }
 
 impl Galleries {
-    pub(super) async fn pointer(&self, key: &Key) -> Result<Option<Pointer>, RequestError> {
+    pub(super) async fn pointer(&self, key: &Key) -> Result<Option<Pointer>, NodeError> {
         self.open(&key.0, &document(key)).await
     }
 
-    async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, RequestError> {
+    async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, NodeError> {
         let Some(found) = self.documents.open(environment, name, 0).await? else {
             return Ok(None);
         };
@@ -100,7 +99,7 @@ impl Galleries {
     }
 
     /// Keeps a gallery that is in use from expiring.
-    pub(super) async fn prolong(&self, key: &Key, pointer: &Pointer) -> Result<(), RequestError> {
+    pub(super) async fn prolong(&self, key: &Key, pointer: &Pointer) -> Result<(), NodeError> {
         if pointer.gallery.at_us + PROLONG_AFTER > self.node.status().status.now.0 {
             return Ok(());
         }
@@ -109,7 +108,7 @@ impl Galleries {
             .await
         {
             // Another call has written the document meanwhile.
-            Err(RequestError::Rejected(CommandError::Changed { .. })) => Ok(()),
+            Err(why) if why.is_changed() => Ok(()),
             written => written,
         }
     }
@@ -120,7 +119,7 @@ impl Galleries {
         after: u64,
         gallery: &v1::Gallery,
         basis: &Basis,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), NodeError> {
         let finish = Finish {
             note: basis.to_json(),
             lasts: LASTS,
@@ -223,7 +222,7 @@ impl Galleries {
     }
 
     /// An environment's newest gallery for each version of a recogniser, the newest first. This server must lead.
-    pub async fn list(&self, environment: &str) -> Result<Vec<v1::Gallery>, RequestError> {
+    pub async fn list(&self, environment: &str) -> Result<Vec<v1::Gallery>, NodeError> {
         let mut all: Vec<v1::Gallery> = Vec::new();
         for (name, ..) in self.documents.list(environment, GALLERY).await? {
             let gallery = self.open(environment, &name).await?.map(|one| one.gallery);
@@ -234,7 +233,7 @@ impl Galleries {
     }
 
     /// The pictures that the environment's newest gallery lacks: each digest with the reason.
-    pub async fn unusable(&self, environment: &str) -> Result<Vec<(String, String)>, RequestError> {
+    pub async fn unusable(&self, environment: &str) -> Result<Vec<(String, String)>, NodeError> {
         let newest = self.list(environment).await?.into_iter().take(1);
         let problems = newest.flat_map(|gallery| gallery.problems);
         Ok(problems.map(|problem| (problem.digest, problem.why)).collect())

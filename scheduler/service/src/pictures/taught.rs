@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rebound_core::query::VisitView;
-use rebound_core::reply::RequestError;
 
 use super::Pictures;
+use crate::backend::NodeError;
 
 /// For how many environments the taught products are kept in memory.
 const ENVIRONMENTS_MAX: usize = 64;
@@ -23,14 +23,14 @@ impl Pictures {
         &self,
         environment: &str,
         view: &VisitView,
-    ) -> Result<BTreeSet<String>, RequestError> {
+    ) -> Result<BTreeSet<String>, NodeError> {
         let lessons = self.lessons(environment).await?;
         let begun = view.jobs.first().map_or(0, |job| job.job.opened.0);
         let earlier = lessons.iter().filter(|(_, at)| *at < begun);
         Ok(earlier.map(|(sku, _)| sku.clone()).collect())
     }
 
-    async fn lessons(&self, environment: &str) -> Result<Lessons, RequestError> {
+    async fn lessons(&self, environment: &str) -> Result<Lessons, NodeError> {
         let cache = || self.taught.lock().unwrap_or_else(PoisonError::into_inner);
         let version = self.version(environment).await?;
         if let Some((_, lessons)) = cache().get(environment).filter(|(known, _)| *known == version) {

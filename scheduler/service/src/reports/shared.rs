@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rebound_core::reply::RequestError;
 use tokio::sync::OnceCell;
 
+use crate::backend::NodeError;
 use crate::revisions::Made;
 
 /// Maximum number of visits whose reports are kept.
@@ -33,8 +33,8 @@ impl SharedReports {
         environment: &str,
         visit: &str,
         version: u64,
-        make: impl Future<Output = Result<Made, RequestError>>,
-    ) -> Result<Made, RequestError> {
+        make: impl Future<Output = Result<Made, NodeError>>,
+    ) -> Result<Made, NodeError> {
         let report = self.slot(environment, visit, version);
         let made = report.get_or_try_init(|| make).await?.clone();
         if made.json.len() > REPORT_BYTES_MAX {

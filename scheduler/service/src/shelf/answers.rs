@@ -2,7 +2,7 @@
 
 use futures_util::StreamExt as _;
 use rebound_core::query::VisitView;
-use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::reply::CommandError;
 use rebound_core::state::visits::{ANSWERS, ASKED};
 use rebound_proto::v1;
 use rebound_shelf::report::{BadAnswer, Report};
@@ -11,7 +11,7 @@ use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 use super::invalid;
 use super::visits::reference;
 use crate::answers::add_answer;
-use crate::backend::{Digest, Name};
+use crate::backend::{Digest, Name, NodeError};
 use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::pictures::variety::Appearance;
@@ -108,7 +108,7 @@ async fn seen_report(
     environment: &str,
     view: &VisitView,
     answer: &v1::AnswerRequest,
-) -> Result<Report, RequestError> {
+) -> Result<Report, NodeError> {
     let (revisions, visit) = (&service.revisions, &view.row.id);
     // Until the visit is finished, the rep sees a preliminary report, and not the stored one.
     if answer.revision > 0 || (view.report.is_some() && view.row.state.is_finished()) {

@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use rebound_core::query::{GetVisit, ListReports};
-use rebound_core::reply::RequestError;
 use rebound_core::state::visits::VisitRef;
 use rebound_core::types::{Caller, Time};
 use rebound_proto::v1;
@@ -14,6 +13,7 @@ use rebound_shelf::report::Report;
 use rebound_shelf::visit::Confirmed;
 
 use super::invalid;
+use crate::backend::NodeError;
 use crate::context::CallContext;
 use crate::documents::missing;
 use crate::error::ApiError;
@@ -69,7 +69,7 @@ pub(super) async fn lesson(
     by: &Caller,
     place: v1::PackPlace,
     sku: Option<&str>,
-) -> Result<Learnt, RequestError> {
+) -> Result<Learnt, NodeError> {
     let sides =
         <[i32; 4]>::try_from(place.sides).map_err(|_| invalid("place.sides", "must be four numbers"))?;
     let (environment, job, task, area) = (&by.environment, place.job, place.task, Area::from(sides));

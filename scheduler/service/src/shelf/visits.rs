@@ -16,6 +16,7 @@ use rebound_shelf::report::is_unknown_store;
 use rebound_shelf::visit::short_name;
 
 use crate::context::CallContext;
+use crate::documents::unless_damaged;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::open_job;
 use crate::reports::FULL_SCORE;
@@ -251,7 +252,8 @@ async fn describe(
 
 async fn reply(service: &Service, call: &CallContext, view: VisitView) -> Result<v1::VisitReply, ApiError> {
     let index = service.catalogues.index(call.environment(), view.catalogue());
-    let index = index.await?;
+    // Reps can go on with their visits while the catalogue is damaged.
+    let index = unless_damaged(index.await)?;
     Ok(v1::VisitReply {
         unknown_store: is_unknown_store(&view.row.record.store, index.catalogue()),
         version: view.version,

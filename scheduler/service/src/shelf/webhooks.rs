@@ -11,6 +11,7 @@ use super::invalid;
 use crate::authz::{OPERATE, allow};
 use crate::context::CallContext;
 use crate::deliveries::lanes::{LastError, Receiver};
+use crate::documents::unless_damaged;
 use crate::error::ApiError;
 use crate::service::Service;
 use crate::webhooks::Webhook;
@@ -86,7 +87,8 @@ pub(super) async fn set_webhook(
     let mut hook = None;
     if !url.is_empty() {
         service.receivers.check(&url).map_err(|why| invalid("url", why))?;
-        hook = Some(Webhook::new(url, key, webhooks.get(environment).await?));
+        let before = unless_damaged(webhooks.get(environment).await)?;
+        hook = Some(Webhook::new(url, key, before));
     }
     webhooks.set(&call.caller(), hook.as_ref()).await?;
     // Reports that wait are tried again at once.

@@ -3,7 +3,6 @@
 //! A photo is judged by itself, as soon as it is read. That needs no report, and is done once for each photo.
 
 use rebound_core::query::{GetResults, GetVisitPhotos, PhotoView, TaskState, VisitView};
-use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::Presence;
 use rebound_core::types::JobId;
 use rebound_proto::v1;
@@ -12,6 +11,7 @@ use rebound_shelf::report::Language;
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Fault;
 
+use crate::backend::NodeError;
 use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::service::Service;
@@ -102,7 +102,7 @@ async fn verdict(
     environment: &str,
     job: JobId,
     catalogue: u64,
-) -> Result<Verdict, RequestError> {
+) -> Result<Verdict, NodeError> {
     if let Some(known) = service.fault_cache.lock().get(&(job, catalogue)) {
         return Ok(known.clone());
     }
@@ -121,7 +121,7 @@ async fn judge(
     environment: &str,
     job: JobId,
     catalogue: u64,
-) -> Result<Verdict, RequestError> {
+) -> Result<Verdict, NodeError> {
     let query = GetResults {
         job,
         first: 0,

@@ -7,7 +7,8 @@ use rebound_proto::{UploadUri, v1};
 
 use super::kept_file;
 use crate::backend::{Consistency, Name, Origin, Parts};
-use crate::error::{ApiError, unclaimed};
+use crate::error::ApiError;
+use crate::galleries::unclaimed;
 use crate::pictures::Source;
 use crate::service::Service;
 
