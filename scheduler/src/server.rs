@@ -13,6 +13,7 @@ use rebound_core::version::Build;
 use rebound_pricer::experience::Experience;
 use rebound_service::Service;
 use rebound_service::backend::{Backend, PlayedClock, Users};
+use rebound_shelf_service::ShelfService;
 use rebound_web::PageFiles;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -150,6 +151,7 @@ impl Server {
         let backups = host.backups.clone();
         let agents = wire_service(host, &handle, files.clone(), users.clone(), cloud.clone())?;
         let Guard { service, authn } = agents.guard.clone();
+        let (shelf, service) = (service.clone(), service.scheduler.clone());
         let peer_service = PeerService::new(
             &config,
             roster.clone(),
@@ -168,16 +170,16 @@ impl Server {
             ..Default::default()
         };
         let (orders, ordered) = mpsc::unbounded_channel();
-        let fates = service.upload_fates();
+        let fates = shelf.upload_fates();
         tokio::spawn(crate::drivers::files::uploads::run(
             files.clone(),
             fates,
             handle.watch_leader(),
         ));
-        let (usage, days) = (service.clone().file_usage(), config.reports.facts_days());
+        let (usage, days) = (shelf.clone().file_usage(), config.reports.facts_days());
         tokio::spawn(sweep::run(files, usage, handle.watch_leader()));
-        tokio::spawn(service.clone().keep_facts(days, handle.watch_leader()));
-        tokio::spawn(service.clone().make_reports(ordered));
+        tokio::spawn(shelf.clone().keep_facts(days, handle.watch_leader()));
+        tokio::spawn(shelf.make_reports(ordered));
         tokio::spawn(service.clone().lead(clock.rate(), handle.watch_leader()));
         let samples = Samples::new(&config.data_dir, &peers);
         tokio::spawn(service.sample_map(samples, handle.watch_leader()));
@@ -304,7 +306,8 @@ fn wire_service(
         receivers: Arc::new(ReportReceivers::new(roster.cluster(), &config).map_err(StartError::Reports)?),
         users: users.clone(),
     };
-    let service = Arc::new(Service::new(backend, certificates(&config)?));
+    let scheduler = Arc::new(Service::new(backend, certificates(&config)?));
+    let service = Arc::new(ShelfService::new(scheduler));
     let authn = Authenticator::new(config.tls.mode, users, service.audit_queue().clone());
     Ok(AgentStreams {
         guard: Guard { service, authn },

@@ -89,7 +89,8 @@ pub fn render() -> Option<String> {
 
 /// Starts to write log lines to standard error, once for the process.
 pub fn logging(config: &LoggingConfig) {
-    let filter = rebound_alarms::log_filter(&config.filter, "rebound_scheduler", &["rebound_service"]);
+    let parts = ["rebound_service", "rebound_shelf_service"];
+    let filter = rebound_alarms::log_filter(&config.filter, "rebound_scheduler", &parts);
     let filter = tracing_subscriber::EnvFilter::try_new(filter)
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt()

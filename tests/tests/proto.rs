@@ -22,12 +22,13 @@ fn each_call_has_a_rule_who_may_make_it() {
     }
     calls.sort();
     let mut ruled: Vec<String> = rebound_service::rules()
+        .chain(rebound_shelf_service::rules())
         .map(|(name, _)| format!("/rebound.v1.{name}"))
         .collect();
     ruled.sort();
     assert!(calls.len() > 40, "{calls:?}");
     assert_eq!(
         calls, ruled,
-        "the tables in scheduler/service/src have other calls than the .proto files"
+        "the tables in scheduler/service and shelf/service have other calls than the .proto files"
     );
 }

@@ -14,8 +14,8 @@ use rebound_tls::{Authority, EC2, Role, Who, fingerprint};
 
 use crate::authz::{ADMIN, OPERATE, Rule, SIGNED_IN, VISIT};
 use crate::backend::users::{core_role, hash};
-use crate::backend::{FIRST_ADMIN, wall_us};
-use crate::call::calls;
+use crate::backend::{FIRST_ADMIN, Host, wall_us};
+use crate::calls;
 use crate::context::{CallContext, Login, Principal};
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
@@ -37,7 +37,7 @@ const SECRET_BYTES: usize = 20;
 
 calls! {
     /// The calls about users, secrets and the audit log.
-    Access;
+    Access(Service);
     "Access/Enrol", Rule::Anyone => enrol(v1::EnrolRequest) -> v1::EnrolReply;
     "Access/WhoAmI", SIGNED_IN => who_am_i(v1::WhoAmIRequest) -> v1::WhoAmIReply;
     "Access/CreateLink", SIGNED_IN => create_link(v1::CreateLinkRequest) -> v1::LinkReply;
@@ -212,7 +212,7 @@ async fn add_token(
     service.authority()?;
     let lasts = if lasts_us == 0 { SECRET_LASTS } else { lasts_us };
     let invitation = if ec2 {
-        service.invitation(EC2.to_owned(), 0)
+        service.host.invitation(EC2.to_owned(), 0)
     } else if server == 0 {
         add_secret(service, call, timeout_us, Purpose::Workers, lasts, uses.max(1)).await?
     } else {
@@ -222,7 +222,7 @@ async fn add_token(
             service
                 .authority()?
                 .server_secret(server, SystemTime::now(), Duration::from_micros(lasts));
-        service.invitation(secret, wall_us().saturating_add(lasts))
+        service.host.invitation(secret, wall_us().saturating_add(lasts))
     };
     Ok(v1::AddTokenReply {
         invitation: Some(invitation),
@@ -262,7 +262,7 @@ async fn add_secret(
     lasts: u64,
     uses: u32,
 ) -> Result<v1::Invitation, ApiError> {
-    let mut authority = service.fingerprint();
+    let mut authority = service.host.fingerprint();
     if service.users.version() < REVOCATION {
         authority.clear();
     }
@@ -286,7 +286,9 @@ async fn add_secret(
         .await?;
     Ok(v1::Invitation {
         id: secret_id(&hash),
-        ..service.invitation(secret, wall_us().saturating_add(lasts / rate))
+        ..service
+            .host
+            .invitation(secret, wall_us().saturating_add(lasts / rate))
     })
 }
 
@@ -296,16 +298,18 @@ impl Service {
             "this server has no authority to sign with: TLS is off, or another authority signs everything";
         self.host.authority().ok_or_else(|| ApiError::invalid("tls", why))
     }
+}
 
+impl dyn Host {
     /// The addresses at which clients reach the servers.
     fn servers(&self) -> Vec<String> {
-        let members = self.host.members().into_values();
+        let members = self.members().into_values();
         members.map(|member| member.client).collect()
     }
 
     /// The fingerprint of the authority with which this server signs; empty without one.
     fn fingerprint(&self) -> String {
-        let authority = self.host.authority();
+        let authority = self.authority();
         authority
             .map(|one| fingerprint(one.certificate()))
             .unwrap_or_default()

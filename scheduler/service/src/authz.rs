@@ -27,16 +27,16 @@ pub enum Rule {
     Server,
 }
 
-pub(crate) const SUBMIT: Rule = Rule::Own(Role::Submitter);
-pub(crate) const READ: Rule = Rule::Own(Role::Reader);
-pub(crate) const OPERATE: Rule = Rule::Own(Role::Operator);
-pub(crate) const ADMIN: Rule = Rule::Cluster;
+pub const SUBMIT: Rule = Rule::Own(Role::Submitter);
+pub const READ: Rule = Rule::Own(Role::Reader);
+pub const OPERATE: Rule = Rule::Own(Role::Operator);
+pub const ADMIN: Rule = Rule::Cluster;
 /// Changes a visit. The call must keep a rep to her own visits: see `own_visits`.
-pub(crate) const VISIT: Rule = Rule::Own(Role::Rep);
+pub const VISIT: Rule = Rule::Own(Role::Rep);
 /// Reads visits, or what a rep needs of the catalogue. The call must keep a rep to her own visits.
-pub(crate) const READ_VISIT: Rule = Rule::Either(Role::Reader, Role::Rep);
+pub const READ_VISIT: Rule = Rule::Either(Role::Reader, Role::Rep);
 /// Reads one visit, its report or its photos. The call must also keep a guest to the shared visit.
-pub(crate) const READ_REPORT: Rule = Rule::Report;
+pub const READ_REPORT: Rule = Rule::Report;
 /// Reads how the whole cluster is doing.
 pub const WATCH: Rule = Rule::Own(Role::Monitor);
 /// Reads how the caller's environment is doing; monitors and admins see all environments.

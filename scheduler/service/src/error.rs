@@ -120,7 +120,7 @@ impl ApiError {
 
     /// Use this for the error of a read that follows a successful write. It tells the caller that the outcome is unknown:
     /// the read's own error would wrongly suggest that the write had no effect.
-    pub(crate) fn after_write(self) -> ApiError {
+    pub fn after_write(self) -> ApiError {
         use ErrorCode::{DeadlineExceeded, FailedPrecondition, ResourceExhausted};
         match self.code {
             DeadlineExceeded | FailedPrecondition | ResourceExhausted => RequestError::Unknown.into(),

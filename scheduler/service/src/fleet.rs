@@ -10,7 +10,7 @@ use rebound_core::write::{Ban, Freeze, SetPolicy, Shadow, Thaw};
 use rebound_proto::v1;
 
 use crate::authz::{ADMIN, OVERVIEW, WATCH};
-use crate::call::calls;
+use crate::calls;
 use crate::context::{CallContext, Scope};
 use crate::daily::CLUSTER;
 use crate::error::ApiError;
@@ -38,7 +38,7 @@ fn is_name(part: &str) -> bool {
 
 calls! {
     /// The calls about machines.
-    Fleet;
+    Fleet(Service);
     "Fleet/Policy", WATCH => policy(v1::PolicyRequest) -> v1::PolicyReply;
     "Fleet/ApplyPolicy", ADMIN => apply_policy(v1::ApplyPolicyRequest) -> v1::PolicyReply;
     "Fleet/Policies", WATCH => policies(v1::PoliciesRequest) -> v1::PoliciesReply;

@@ -38,7 +38,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(600);
 const LEVEL: i32 = 3;
 
 /// Takes inventories and keeps their copies.
-pub(crate) struct Inventories {
+pub struct Inventories {
     documents: DocumentStore,
     files: Arc<dyn FileStore>,
     account: Arc<dyn Account>,

@@ -11,14 +11,14 @@ use rebound_proto::v1;
 
 use crate::authz::{ADMIN, READ, SUBMIT, allow};
 use crate::backend::{NodeError, TaskRecords};
-use crate::call::calls;
+use crate::calls;
 use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::service::Service;
 
 calls! {
     /// The calls about jobs.
-    Jobs;
+    Jobs(Service);
     "Jobs/Open", SUBMIT => open(v1::OpenRequest) -> v1::OpenReply;
     "Jobs/Append", SUBMIT => append(v1::AppendRequest) -> v1::AppendReply;
     "Jobs/Close", SUBMIT => close(v1::CloseRequest) -> v1::JobReply;
@@ -32,7 +32,7 @@ calls! {
 
 /// Opens a job. Like [`append_photos`] and [`close_job`], it serves clients and queues: checks that concern both belong
 /// here.
-pub(crate) async fn open_job(
+pub async fn open_job(
     service: &Service,
     call: &CallContext,
     timeout_us: u64,

@@ -3,51 +3,36 @@
 //!
 //! Each group of calls has a module, which begins with the table of its calls and their rules. The functions behind the
 //! table are private, so no door can call one unchecked. Start with [`jobs`].
+//!
+//! The calls about visits are in `rebound-shelf-service`, which stands on this package.
 
 pub mod access;
 pub mod audit_queue;
 pub mod authz;
 pub mod backend;
-pub mod files;
+pub mod daily;
+pub mod documents;
 pub mod fleet;
-pub mod insight;
 pub mod jobs;
 pub mod operator;
+pub mod pauses;
 pub mod peers;
-pub mod shelf;
-pub mod uploads;
+pub mod webhooks;
 
-mod answers;
 mod call;
-mod catalogues;
 mod context;
-mod daily;
-mod deliveries;
-mod documents;
-mod duties;
 mod error;
-mod facts;
-mod galleries;
 mod identity;
 mod intake;
 mod inventory;
 mod map;
 mod own_visits;
-mod pack_groups;
-mod pauses;
-mod pictures;
 mod principal;
-mod reports;
-mod results;
-mod revisions;
 mod routes;
 mod service;
 mod tenant;
-mod threads;
-mod upload_memory;
-mod webhooks;
 
 pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, Principal, Scope};
 pub use error::{ApiError, ErrorCode};
 pub use routes::rules;
-pub use service::Service;
+pub use service::{Service, while_leading};

@@ -14,7 +14,7 @@ use rebound_proto::v1;
 
 use crate::authz::{ADMIN, OVERVIEW, READ, Rule, WATCH};
 use crate::backend::{Consistency, Origin};
-use crate::call::calls;
+use crate::calls;
 use crate::context::{CallContext, PROBE_ENVIRONMENT, Scope};
 use crate::error::ApiError;
 use crate::service::Service;
@@ -30,7 +30,7 @@ const STATUS_WAIT: Duration = Duration::from_millis(200);
 
 calls! {
     /// The calls about the cluster itself.
-    Operator;
+    Operator(Service);
     "Operator/Status", WATCH => status(v1::StatusRequest) -> v1::StatusReply;
     "Operator/Backup", ADMIN => backup(v1::BackupRequest) -> BackupFrames;
     "Operator/Ping", READ => ping(v1::PingRequest) -> v1::PingReply;

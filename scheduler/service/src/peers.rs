@@ -1,5 +1,5 @@
-//! What followers pass on to the leader. They pass on requests for certificates and workers' questions, because the
-//! caller may be unable to reach the leader. They also pass on what their [audit queue](crate::audit_queue) holds.
+//! What followers pass on to the leader: requests for certificates, because the caller may be unable to reach the
+//! leader, and what their [audit queue](crate::audit_queue) holds.
 
 use std::time::Duration;
 
@@ -13,10 +13,9 @@ use tokio::sync::Semaphore;
 
 use crate::authz::Rule;
 use crate::backend::{NodeError, Origin};
-use crate::call::calls;
+use crate::calls;
 use crate::context::{CallContext, DEFAULT_ENVIRONMENT};
 use crate::error::{ApiError, ErrorCode};
-use crate::files::answer_worker;
 use crate::service::{Service, audited};
 
 /// Maximum number of commands that this server passes on to the leader at once: each needs a connection.
@@ -26,9 +25,8 @@ const AUDIT_WAIT: Duration = Duration::from_secs(1);
 
 calls! {
     /// The calls of other servers.
-    Peers;
+    Peers(Service);
     "Peers/Write", Rule::Server => write(v1::WriteRequest) -> v1::WriteReply;
-    "Copies/Ask", Rule::Server => ask(v1::GalleryRequest) -> v1::GalleryReply;
 }
 
 async fn write(
@@ -48,21 +46,13 @@ async fn write(
     }
     let mut origin = Origin::internal(&request.environment, &request.actor);
     origin.by.from = request.from;
-    let enrolled = service.write_here(origin, command.try_into()?).await?;
+    let enrolled = write_here(service, origin, command.try_into()?).await?;
     Ok(
         enrolled.map_or_else(v1::WriteReply::default, |one| v1::WriteReply {
             serial: one.serial,
             holder: encode(&(one.subject, one.role)).into(),
         }),
     )
-}
-
-async fn ask(
-    service: &Service,
-    _: &CallContext,
-    request: v1::GalleryRequest,
-) -> Result<v1::GalleryReply, ApiError> {
-    answer_worker(service, request).await
 }
 
 impl Service {
@@ -74,12 +64,12 @@ impl Service {
         command: ClientCommand,
     ) -> Result<Option<Enrolled>, ApiError> {
         let (by, encoded) = (origin.by.clone(), encode(command.command()));
-        let written = self.write_here(origin, command).await;
+        let written = write_here(self, origin, command).await;
         if let Err(NodeError::Refused(RequestError::NotLeader { leader: Some(leader) })) = written
             && leader != self.host.id()
             && let Ok(_permit) = PASSED_ON.try_acquire()
         {
-            let passed = self.write_there(leader, by, encoded).await;
+            let passed = write_there(self, leader, by, encoded).await;
             // If the leader is unreachable, or runs an older build without this call, answer "not leader". The caller
             // can then ask the leader directly.
             let failed =
@@ -91,75 +81,75 @@ impl Service {
         Ok(written?)
     }
 
-    async fn write_here(
-        &self,
-        origin: Origin,
-        command: ClientCommand,
-    ) -> Result<Option<Enrolled>, NodeError> {
-        let Reply::Enrolled {
-            serial,
-            subject,
-            role,
-        } = self.node.write(origin, command).await?
-        else {
-            return Ok(None);
-        };
-        Ok(Some(Enrolled {
-            serial,
-            subject,
-            role,
-        }))
-    }
-
-    async fn write_there(
-        &self,
-        leader: ReplicaId,
-        by: Caller,
-        command: Vec<u8>,
-    ) -> Result<Option<Enrolled>, ApiError> {
-        let request = v1::WriteRequest {
-            hello: None,
-            environment: by.environment,
-            actor: by.actor,
-            from: by.from,
-            command: command.into(),
-        };
-        let v1::WriteReply { serial, holder } = self.host.write_at(leader, request).await?;
-        if holder.is_empty() {
-            return Ok(None);
-        }
-        let (subject, role) = decode(&holder).map_err(|why| ApiError::new(ErrorCode::Internal, why))?;
-        Ok(Some(Enrolled {
-            serial,
-            subject,
-            role,
-        }))
-    }
-
     /// Writes what the audit queue collects to the cluster's log. Runs as long as this server.
     pub async fn write_audit_queue(&self) {
-        self.audit_queue().run(|command| self.write_note(command)).await;
+        self.audit_queue().run(|command| write_note(self, command)).await;
     }
 
     /// Records a rare call at once, so that the record neither waits behind refused calls nor is lost with this server.
     /// Without a leader, the record goes into the audit queue.
     pub(crate) async fn audit_now(&self, call: &CallContext, name: &str) {
         let note = audited(call, name, "");
-        let written = self.write_note(Command::AuditCalls(vec![note.clone()]));
+        let written = write_note(self, Command::AuditCalls(vec![note.clone()]));
         if tokio::time::timeout(AUDIT_WAIT, written).await != Ok(true) {
             self.audit_queue().call(note);
         }
     }
+}
 
-    /// False if the note must be sent again.
-    async fn write_note(&self, command: Command) -> bool {
-        let origin = Origin::internal(DEFAULT_ENVIRONMENT, &format!("server {}", self.host.id()));
-        let written = async { self.write_anywhere(origin, command.try_into()?).await };
-        // A cluster at an older version has no audit log and rejects the note. A retry would be rejected too, so count
-        // the note as written.
-        written
-            .await
-            .err()
-            .is_none_or(|error| error.code == ErrorCode::InvalidArgument)
+async fn write_here(
+    service: &Service,
+    origin: Origin,
+    command: ClientCommand,
+) -> Result<Option<Enrolled>, NodeError> {
+    let Reply::Enrolled {
+        serial,
+        subject,
+        role,
+    } = service.node.write(origin, command).await?
+    else {
+        return Ok(None);
+    };
+    Ok(Some(Enrolled {
+        serial,
+        subject,
+        role,
+    }))
+}
+
+async fn write_there(
+    service: &Service,
+    leader: ReplicaId,
+    by: Caller,
+    command: Vec<u8>,
+) -> Result<Option<Enrolled>, ApiError> {
+    let request = v1::WriteRequest {
+        hello: None,
+        environment: by.environment,
+        actor: by.actor,
+        from: by.from,
+        command: command.into(),
+    };
+    let v1::WriteReply { serial, holder } = service.host.write_at(leader, request).await?;
+    if holder.is_empty() {
+        return Ok(None);
     }
+    let (subject, role) = decode(&holder).map_err(|why| ApiError::new(ErrorCode::Internal, why))?;
+    Ok(Some(Enrolled {
+        serial,
+        subject,
+        role,
+    }))
+}
+
+/// False if the note must be sent again.
+async fn write_note(service: &Service, command: Command) -> bool {
+    let origin = Origin::internal(DEFAULT_ENVIRONMENT, &format!("server {}", service.host.id()));
+    let written = async { service.write_anywhere(origin, command.try_into()?).await };
+    // A cluster at an older version has no audit log and rejects the note. A retry would be rejected too, so count
+    // the note as written.
+    written
+        .await
+        .err()
+        .is_none_or(|error| error.code == ErrorCode::InvalidArgument)
 }

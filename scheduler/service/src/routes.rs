@@ -4,7 +4,7 @@ use crate::authz::{Rule, SIGNED_IN};
 use crate::context::CallContext;
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
-use crate::{access, files, fleet, jobs, operator, peers, shelf};
+use crate::{access, fleet, jobs, operator, peers};
 
 /// Streams and file copies that a door serves itself, because they belong to the node or a driver.
 const SERVED_BY_DOORS: &[(&str, Rule)] = &[
@@ -33,15 +33,10 @@ const STANDARD: [(&str, Rule); 4] = [
     ),
 ];
 
-/// Every call, such as `Jobs/Open`, with its rule.
+/// Every call of the scheduler, such as `Jobs/Open`, with its rule.
 pub fn rules() -> impl Iterator<Item = (&'static str, Rule)> {
     let groups = [
         jobs::Jobs::RULES,
-        shelf::Shelf::RULES,
-        crate::insight::Insight::RULES,
-        files::Files::RULES,
-        files::WorkerFiles::RULES,
-        crate::uploads::Uploads::RULES,
         fleet::Fleet::RULES,
         operator::Operator::RULES,
         access::Access::RULES,
@@ -52,9 +47,16 @@ pub fn rules() -> impl Iterator<Item = (&'static str, Rule)> {
 }
 
 impl Service {
-    /// Applies the rule of the call with this name. A call without a rule is refused.
-    pub fn authorize(&self, call: &CallContext, name: &str) -> Result<(), ApiError> {
-        let Some((name, rule)) = rules().chain(STANDARD).find(|(known, _)| *known == name) else {
+    /// Applies the rule of the call with this name. `more` has the calls of other packages. A call without a rule
+    /// is refused.
+    pub fn authorize(
+        &self,
+        call: &CallContext,
+        name: &str,
+        more: impl Iterator<Item = (&'static str, Rule)>,
+    ) -> Result<(), ApiError> {
+        let mut all = rules().chain(more).chain(STANDARD);
+        let Some((name, rule)) = all.find(|(known, _)| *known == name) else {
             let why = format!("/rebound.v1.{name}: this server has no such call");
             return Err(ApiError::new(ErrorCode::Unimplemented, why));
         };

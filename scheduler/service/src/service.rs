@@ -1,4 +1,4 @@
-//! What all calls share: the backend, reports and galleries, and the way to the node.
+//! What all calls share: the backend, the documents, and the way to the node.
 
 use std::sync::Arc;
 
@@ -17,23 +17,13 @@ use crate::authz::{Rule, allow};
 use crate::backend::{
     Backend, Consistency, FileStore, Host, Load, MapBackend, Node, NodeError, Receivers, Rolling, Users,
 };
-use crate::catalogues::Catalogues;
 use crate::context::{CallContext, Principal};
 use crate::daily::Daily;
-use crate::deliveries::Deliveries;
 use crate::documents::DocumentStore;
 use crate::error::ApiError;
-use crate::facts::Facts;
-use crate::galleries::Galleries;
 use crate::identity::Identities;
 use crate::inventory::Inventories;
 use crate::map::LiveMap;
-use crate::pack_groups::Doubts;
-use crate::pictures::Pictures;
-use crate::reports::Reports;
-use crate::revisions::Revisions;
-use crate::threads::Threads;
-use crate::upload_memory::{FaultCache, StripBudget};
 use crate::webhooks::Webhooks;
 
 /// Maximum number of concurrent downloads of backups and flight recordings together. Each backup pins old data on the
@@ -42,27 +32,16 @@ pub(crate) const DOWNLOADS_MAX: usize = 2;
 
 /// The calls of one server. A door reaches them through their groups, such as [`Jobs`](crate::jobs::Jobs).
 pub struct Service {
-    pub(crate) node: Arc<dyn Node>,
-    pub(crate) host: Arc<dyn Host>,
+    pub node: Arc<dyn Node>,
+    pub host: Arc<dyn Host>,
     pub(crate) rolling: Option<Arc<dyn Rolling>>,
-    pub(crate) files: Arc<dyn FileStore>,
+    pub files: Arc<dyn FileStore>,
     pub(crate) users: Users,
-    pub(crate) receivers: Arc<dyn Receivers>,
-    pub(crate) documents: DocumentStore,
-    pub(crate) webhooks: Webhooks,
-    pub(crate) daily: Daily,
-    pub(crate) threads: Threads,
-    pub(crate) catalogues: Catalogues,
-    pub(crate) revisions: Revisions,
-    pub(crate) pictures: Pictures,
-    pub(crate) deliveries: Deliveries,
-    pub(crate) reports: Reports,
-    pub(crate) facts: Facts,
-    pub(crate) galleries: Galleries,
-    pub(crate) inventories: Inventories,
-    pub(crate) strip_budget: StripBudget,
-    pub(crate) fault_cache: FaultCache,
-    pub(crate) doubts: Doubts,
+    pub receivers: Arc<dyn Receivers>,
+    pub documents: DocumentStore,
+    pub webhooks: Webhooks,
+    pub daily: Daily,
+    pub inventories: Inventories,
     pub(crate) map: Arc<LiveMap>,
     /// Verifies that each joining agent runs on the machine that it names. `None`: no verification.
     pub(crate) identities: Option<Identities>,
@@ -85,35 +64,7 @@ impl Service {
             receivers: backend.receivers.clone(),
             host: backend.host.clone(),
         };
-        let threads = Threads::new(std::thread::available_parallelism().map_or(1, usize::from));
-        let catalogues = Catalogues::new(&documents, &threads);
-        let revisions = Revisions::new(&documents, &threads);
-        let pictures = Pictures::new(&documents, &catalogues);
-        let deliveries = Deliveries {
-            documents: documents.clone(),
-            webhooks: webhooks.clone(),
-            receivers: backend.receivers.clone(),
-            daily: daily.clone(),
-            lanes: Default::default(),
-        };
         Service {
-            reports: Reports {
-                documents: documents.clone(),
-                threads: threads.clone(),
-                catalogues: catalogues.clone(),
-                pictures: pictures.clone(),
-                revisions: revisions.clone(),
-                deliveries: deliveries.clone(),
-                shared: Default::default(),
-            },
-            facts: Facts::new(&backend, &documents, &threads, &catalogues, &revisions),
-            galleries: Galleries::new(&backend, &documents, &threads, &catalogues, &pictures),
-            doubts: Doubts::new(&documents, &revisions),
-            threads,
-            catalogues,
-            revisions,
-            pictures,
-            deliveries,
             map: Arc::new(LiveMap::new(backend.node.clone())),
             inventories: Inventories::new(documents.clone(), backend.files.clone(), backend.account),
             node: backend.node,
@@ -126,8 +77,6 @@ impl Service {
             webhooks,
             daily,
             identities: certificates.map(Identities::new),
-            strip_budget: StripBudget::default(),
-            fault_cache: FaultCache::default(),
             audit: AuditQueue::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }
@@ -136,14 +85,8 @@ impl Service {
     /// Whenever this server leads, makes the daily reports, keeps a copy of the inventory each day, and warns of damaged
     /// documents. `clock_rate` is the speed of the cluster's clock.
     pub async fn lead(self: Arc<Self>, clock_rate: u64, leader: watch::Receiver<Option<ReplicaId>>) {
-        let (daily, inventories, documents) = (&self.daily, &self.inventories, &self.documents);
-        let work = || {
-            join3(
-                daily.lead(),
-                inventories.lead(clock_rate),
-                documents.watch_damage(),
-            )
-        };
+        let (daily, copies, documents) = (&self.daily, &self.inventories, &self.documents);
+        let work = || join3(daily.lead(), copies.lead(clock_rate), documents.watch_damage());
         while_leading(self.host.id(), leader, work).await;
     }
 
@@ -170,7 +113,7 @@ impl Service {
     }
 
     /// Applies a call's rule, and records a refusal in the audit log.
-    pub(crate) fn check(&self, call: &CallContext, name: &str, rule: Rule) -> Result<(), ApiError> {
+    pub fn check(&self, call: &CallContext, name: &str, rule: Rule) -> Result<(), ApiError> {
         allow(rule, call).inspect_err(|error| {
             let who = match call.principal() {
                 Principal::Holder(who) => Some(who),
@@ -194,7 +137,7 @@ impl Service {
     }
 
     /// Refuses a call unless this server leads.
-    pub(crate) fn must_lead(&self) -> Result<(), ApiError> {
+    pub fn must_lead(&self) -> Result<(), ApiError> {
         let leader = self.node.leader();
         if leader != Some(self.host.id()) {
             return Err(RequestError::NotLeader { leader }.into());
@@ -209,7 +152,7 @@ impl Service {
     }
 
     /// Has a change committed and applied. `timeout_us` is the request's time limit, here and below.
-    pub(crate) async fn write<W: Write>(
+    pub async fn write<W: Write>(
         &self,
         call: &CallContext,
         timeout_us: u64,
@@ -220,7 +163,7 @@ impl Service {
     }
 
     /// Reads the current state. Only the leader answers.
-    pub(crate) async fn read<Q: Query>(
+    pub async fn read<Q: Query>(
         &self,
         call: &CallContext,
         timeout_us: u64,
@@ -235,7 +178,7 @@ impl Service {
     }
 
     /// Like [`Self::read`], but any server answers if the caller accepts a stale answer.
-    pub(crate) async fn view<Q: Query>(
+    pub async fn view<Q: Query>(
         &self,
         call: &CallContext,
         timeout_us: u64,
@@ -250,7 +193,7 @@ impl Service {
     }
 
     /// Like [`Self::view`], for records that are only on disk.
-    pub(crate) async fn load<Q: Query<Output: Load>>(
+    pub async fn load<Q: Query<Output: Load>>(
         &self,
         call: &CallContext,
         timeout_us: u64,

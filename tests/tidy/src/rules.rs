@@ -56,9 +56,10 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-ec2", "core pricer"),
     ("rebound-ec2-program", "aws core dev ec2 pricer sim"),
     ("rebound-intake", "core text"),
+    ("rebound-service", "alarms api core ec2 intake proto text tls"),
     (
-        "rebound-service",
-        "alarms api core ec2 insight intake jpeg proto shelf strip text tls",
+        "rebound-shelf-service",
+        "core insight proto service shelf strip text tls",
     ),
     ("rebound-sqs", "alarms aws core intake"),
     ("rebound-agent-protocol", "text"),
@@ -68,7 +69,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-scheduler",
-        "alarms api aws client cloudwatch core ec2 intake pricer proto service shelf sqs text tls web",
+        "alarms api aws client cloudwatch core ec2 intake pricer proto service shelf shelf-service sqs text tls web",
     ),
     ("rebound-sim", "core pricer proto text"),
     ("rebound-world", "agent core intake pricer proto sim"),
@@ -91,7 +92,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-tests",
-        "core needs pricer proto scheduler service sim tidy world",
+        "core needs pricer proto scheduler service shelf-service sim tidy world",
     ),
 ];
 
@@ -153,6 +154,11 @@ pub(crate) const MUST_NOT_LINK: &[(&str, &[&str], &str)] = &[
         "rebound-service",
         &["tonic", "rocksdb", "aws-", "reqwest"],
         "every door shares it, and it reaches disks and networks only through its backend",
+    ),
+    (
+        "rebound-shelf-service",
+        &["tonic", "rocksdb", "aws-", "reqwest"],
+        "it reaches disks and networks only through the backend of the service",
     ),
     (
         "rebound-scheduler",

@@ -73,6 +73,7 @@ fn no_modules_of_the_server_the_service_or_the_agent_import_each_other_in_a_circ
     for folder in [
         "scheduler/src/",
         "scheduler/service/src/",
+        "shelf/service/src/",
         "agent/src/",
         "agent/protocol/src/",
     ] {
@@ -211,6 +212,7 @@ fn single_packages_share_the_workspaces_dependencies() {
         "rebound-core",
         "rebound-service",
         "rebound-shelf",
+        "rebound-shelf-service",
     ] {
         let own = features(&["-p", package, "-p", "rebound-client"]);
         no_breach(

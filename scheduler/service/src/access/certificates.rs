@@ -157,7 +157,7 @@ fn sign(
         chain: vec![own.to_vec().into(), issuer.clone().into()],
         authorities: service.host.trusted_authorities(),
         name: name.to_string(),
-        servers: service.servers(),
+        servers: service.host.servers(),
         ..Default::default()
     };
     if matches!(name.who, Who::Server(_)) {

@@ -76,31 +76,7 @@ fn each_rule_takes_whom_it_names_and_nobody_else() {
 #[test]
 fn each_role_has_its_calls() {
     let signed_in = ["Access/CreateLink", "Access/WhoAmI"];
-    let of_one_report = [
-        "Files/Get",
-        "Shelf/GetVisit",
-        "Shelf/Report",
-        "Shelf/WatchVisit",
-        "Uploads/Get",
-        "Uploads/List",
-    ];
-    let reading_visits = [
-        "Shelf/Catalogues",
-        "Shelf/ReadCatalogue",
-        "Shelf/Stores",
-        "Shelf/Visits",
-    ];
-    let changing_visits = [
-        "Access/ShareReport",
-        "Shelf/AddPhotos",
-        "Shelf/Answer",
-        "Shelf/CloseVisit",
-        "Shelf/OpenVisit",
-        "Uploads/Add",
-        "Uploads/Check",
-        "Uploads/Delete",
-        "Uploads/Store",
-    ];
+    let changing_visits = ["Access/ShareReport"];
     let overviews = [
         "Fleet/Costs",
         "Fleet/Daily",
@@ -127,45 +103,19 @@ fn each_role_has_its_calls() {
         "Operator/Vitals",
     ];
     let readers = [
-        "Files/Galleries",
-        "Files/Missing",
-        "Insight/Days",
-        "Insight/View",
         "Jobs/Get",
         "Jobs/List",
         "Jobs/Results",
         "Jobs/Task",
         "Jobs/Watch",
         "Operator/Ping",
-        "Shelf/Pictures",
-        "Shelf/Products",
-        "Shelf/ReportFeed",
-        "Shelf/UnknownPacks",
-        "Shelf/PackGroups",
-        "Shelf/Webhook",
-        "Uploads/Usage",
     ];
-    let submitters = [
-        "Files/Put",
-        "Jobs/Append",
-        "Jobs/Cancel",
-        "Jobs/Close",
-        "Jobs/Open",
-    ];
+    let submitters = ["Jobs/Append", "Jobs/Cancel", "Jobs/Close", "Jobs/Open"];
     let operators = [
         "Access/Holders",
         "Access/RevokeToken",
         "Access/RevokeUser",
         "Access/SetUser",
-        "Shelf/NamePack",
-        "Shelf/NamePacks",
-        "Shelf/PrepareImport",
-        "Insight/Rebuild",
-        "Shelf/RemovePictures",
-        "Shelf/SetWebhook",
-        "Shelf/TestWebhook",
-        "Shelf/WriteCatalogue",
-        "Uploads/Configure",
     ];
     let calls = |who: Principal| -> Vec<&str> {
         let may = |rule| rule != Rule::Anyone && allow(rule, &naming(&who, None)).is_ok();
@@ -179,9 +129,9 @@ fn each_role_has_its_calls() {
         all.sort_unstable();
         all
     };
-    let guest_may = sorted(&[&signed_in, &of_one_report]);
-    let rep_may = sorted(&[&guest_may, &reading_visits, &changing_visits]);
-    let reader_may = sorted(&[&guest_may, &reading_visits, &overviews, &readers]);
+    let guest_may = sorted(&[&signed_in]);
+    let rep_may = sorted(&[&guest_may, &changing_visits]);
+    let reader_may = sorted(&[&guest_may, &overviews, &readers]);
     let submitter_may = sorted(&[&reader_may, &changing_visits, &submitters]);
     assert_eq!(calls(guest()), guest_may);
     assert_eq!(calls(ada(Role::Rep)), rep_may);

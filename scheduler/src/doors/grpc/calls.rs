@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use rebound_proto::{AGE_KEY, INDEX_KEY, v1};
 use rebound_service::access::Access;
-use rebound_service::files::{Files, WorkerFiles};
 use rebound_service::fleet::Fleet;
-use rebound_service::insight::Insight;
 use rebound_service::jobs::Jobs;
 use rebound_service::operator::Operator;
-use rebound_service::shelf::Shelf;
-use rebound_service::uploads::Uploads;
-use rebound_service::{ApiError, CallContext, Service};
+use rebound_service::{ApiError, CallContext};
+use rebound_shelf_service::ShelfService;
+use rebound_shelf_service::files::{Files, WorkerFiles};
+use rebound_shelf_service::insight::Insight;
+use rebound_shelf_service::shelf::Shelf;
+use rebound_shelf_service::uploads::Uploads;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::guard::context;
@@ -22,7 +23,7 @@ type Answer<M> = Result<Response<M>, Status>;
 
 /// Implements tonic's traits.
 #[derive(Clone)]
-pub(super) struct Calls(pub Arc<Service>);
+pub(super) struct Calls(pub Arc<ShelfService>);
 
 fn split<M>(request: Request<M>) -> Result<(CallContext, M), Status> {
     let (_, mut extensions, message) = request.into_parts();

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use http::{HeaderMap, Request, Response};
 use rebound_proto::{ACTOR_KEY, ENVIRONMENT_KEY, STALE_KEY};
-use rebound_service::{ApiError, CallContext, Claims, Service};
+use rebound_service::{ApiError, CallContext, Claims};
+use rebound_shelf_service::ShelfService;
 use rebound_tls::Proof;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service as HttpService};
@@ -22,7 +23,7 @@ use crate::drivers::status::to_status;
 /// Checks callers; see the module.
 #[derive(Clone)]
 pub struct Guard {
-    pub service: Arc<Service>,
+    pub service: Arc<ShelfService>,
     pub authn: Authenticator,
 }
 
@@ -47,7 +48,8 @@ impl Guard {
         }
         let principal = principal.inspect_err(|error| self.audit_stranger(&remote, name, error))?;
         let call = CallContext::new(principal, remote.ip(), claims(request.headers()));
-        self.service.authorize(&call, name)?;
+        self.service
+            .authorize(&call, name, rebound_shelf_service::rules())?;
         Ok(call.with_login(self.authn.login(&remote, request.headers())))
     }
 
@@ -57,7 +59,8 @@ impl Guard {
             Proof::Certificate(certificate) => Some(&certificate.name.who),
             _ => None,
         };
-        let is_known = rebound_service::rules().any(|(known, _)| known == name);
+        let mut rules = rebound_service::rules().chain(rebound_shelf_service::rules());
+        let is_known = rules.any(|(known, _)| known == name);
         let name = if is_known { name } else { "an unknown call" };
         let address = remote.ip().map(|ip| ip.to_string()).unwrap_or_default();
         self.service
@@ -220,7 +223,7 @@ mod tests {
                 refresh,
                 ..Default::default()
             };
-            let reply = rebound_service::shelf::Shelf(&service)
+            let reply = rebound_shelf_service::shelf::Shelf(&service)
                 .report(&call, request)
                 .await;
             assert_eq!(reply.unwrap_err().code == ErrorCode::PermissionDenied, refresh);

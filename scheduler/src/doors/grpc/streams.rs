@@ -8,8 +8,8 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use rebound_proto::v1;
 use rebound_service::ApiError;
 use rebound_service::backend::{FileError, Parts};
-use rebound_service::files::Upload;
-use rebound_service::uploads::Incoming;
+use rebound_shelf_service::files::Upload;
+use rebound_shelf_service::uploads::Incoming;
 use tonic::{Status, Streaming};
 
 use crate::drivers::status::{from_status, to_status};

@@ -9,7 +9,7 @@ use rebound_proto::v1;
 use rebound_proto::v1::copies_server::Copies;
 use rebound_service::CallContext;
 use rebound_service::backend::{DIGESTS_MAX, FileError, Name};
-use rebound_service::peers::Peers;
+use rebound_shelf_service::files::PassedOn;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{PeerService, remote, stranger};
@@ -114,7 +114,8 @@ impl Copies for PeerService {
     async fn ask(&self, request: Request<v1::PassedGalleryRequest>) -> Answers<v1::GalleryReply> {
         let call = self.is_member(request.get_ref().hello.as_ref(), &remote(&request))?;
         let request = request.into_inner().request.unwrap_or_default();
-        let reply = Peers(self.service()).ask(&call, request).await;
+        let shelf = &self.agents.guard.service;
+        let reply = PassedOn(shelf).answer_worker(&call, request).await;
         reply.map(Response::new).map_err(to_status)
     }
 }

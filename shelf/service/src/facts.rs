@@ -1,0 +1,269 @@
+//! Where facts are. Their rows are in the file store. The document `facts/2026-12` lists the files of a month's days,
+//! and `facts/progress` says up to which entry the reports are in them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use jiff::civil::Date;
+use rebound_core::command::Finish;
+use rebound_core::query::{FactEnvironments, NewReports};
+use rebound_core::reply::RequestError;
+use rebound_core::types::{EntryId, Time};
+use rebound_insight::{File, InsightError};
+use rebound_service::backend::{Digest, FileError, FileStore, Name, NodeError, Receivers};
+use rebound_service::documents::DocumentStore;
+use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, ErrorCode, Service};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, Semaphore};
+
+use crate::catalogues::Catalogues;
+use crate::revisions::Revisions;
+use crate::threads::Threads;
+
+mod keeper;
+
+const PREFIX: &str = "facts/";
+const PROGRESS: &str = "facts/progress";
+/// Most views that are computed at once. With few processors it is half of them, so that scheduling keeps the rest.
+const VIEWS_MAX: usize = 4;
+
+/// The facts of all environments.
+pub struct Facts {
+    files: Arc<dyn FileStore>,
+    receivers: Arc<dyn Receivers>,
+    documents: DocumentStore,
+    threads: Threads,
+    catalogues: Catalogues,
+    revisions: Revisions,
+    pub(crate) turns: Arc<Semaphore>,
+    /// Held from reading a day's list until its new one is written.
+    pub(crate) writing: Mutex<()>,
+}
+
+/// A file of facts in the store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    pub digest: String,
+    pub visits: usize,
+    pub bytes: u64,
+}
+
+/// The files of one day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct DayFiles {
+    /// Those of real visits, in the order in which they were written.
+    pub files: Vec<Stored>,
+    pub invented: Vec<Stored>,
+    /// True if the files were merged after the day's last change.
+    pub merged: bool,
+    /// True if the bucket has the day as it is now.
+    pub copied: bool,
+}
+
+impl DayFiles {
+    pub fn all(&self) -> Vec<Stored> {
+        [&self.invented[..], &self.files].concat()
+    }
+}
+
+pub(crate) type Days = BTreeMap<Date, DayFiles>;
+
+/// The reports that are not among the facts yet.
+pub(crate) struct Backlog {
+    /// The id of each one's document and of its visit, the oldest first.
+    pub reports: Vec<(EntryId, String)>,
+    /// No report up to this entry is lacking in the list.
+    pub covers: EntryId,
+}
+
+impl Facts {
+    pub fn new(
+        scheduler: &Service,
+        threads: &Threads,
+        catalogues: &Catalogues,
+        revisions: &Revisions,
+    ) -> Facts {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        Facts {
+            files: scheduler.files.clone(),
+            receivers: scheduler.receivers.clone(),
+            documents: scheduler.documents.clone(),
+            threads: threads.clone(),
+            catalogues: catalogues.clone(),
+            revisions: revisions.clone(),
+            turns: Arc::new(Semaphore::new((processors / 2).clamp(1, VIEWS_MAX))),
+            writing: Mutex::default(),
+        }
+    }
+
+    /// Computes on a thread that may block.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, InsightError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        self.threads.run(work).await?.map_err(refusal)
+    }
+
+    /// The cluster's date in UTC, and all environments; `None` while the cluster's version has no facts.
+    pub(crate) async fn environments(&self) -> Result<Option<(Date, Vec<String>)>, NodeError> {
+        let found = self.documents.read(DEFAULT_ENVIRONMENT, FactEnvironments).await?;
+        Ok(found.map(|(now, names)| (date(now), names)))
+    }
+
+    /// The cluster's date in UTC. Fails unless this server leads a cluster that has facts.
+    pub(crate) async fn today(&self) -> Result<Date, ApiError> {
+        let why = "head office's views need cluster version 9; finish the upgrade with `rebound operator upgrade finalize`";
+        let (today, _) = self
+            .environments()
+            .await?
+            .ok_or_else(|| ApiError::invalid("cluster", why))?;
+        Ok(today)
+    }
+
+    /// Changes a document, and writes it if that made a difference.
+    async fn change<T>(
+        &self,
+        environment: &str,
+        name: &str,
+        change: impl FnOnce(&mut T),
+    ) -> Result<(), NodeError>
+    where
+        T: Serialize + DeserializeOwned + Default + Clone + PartialEq,
+    {
+        let (revision, before) = self.documents.json::<T>(environment, name, 0).await?;
+        let mut content = before.clone();
+        change(&mut content);
+        if content != before {
+            let json = serde_json::to_vec(&content).map_err(|_| RequestError::Unknown)?;
+            self.documents
+                .put(environment, name, revision, json, Finish::default())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// All days that have facts.
+    pub(crate) async fn days(&self, environment: &str) -> Result<Days, NodeError> {
+        let mut days = Days::new();
+        for (name, ..) in self.documents.list(environment, PREFIX).await? {
+            if name != PROGRESS {
+                days.append(&mut self.documents.json::<Days>(environment, &name, 0).await?.1);
+            }
+        }
+        Ok(days)
+    }
+
+    pub(crate) async fn day(&self, environment: &str, date: Date) -> Result<DayFiles, NodeError> {
+        let (_, mut days) = self.documents.json::<Days>(environment, &month(date), 0).await?;
+        Ok(days.remove(&date).unwrap_or_default())
+    }
+
+    /// Replaces the lists of these days. The sweep deletes the files that no list names any more.
+    pub(crate) async fn set_days(&self, environment: &str, days: Days) -> Result<(), NodeError> {
+        let mut months: BTreeMap<String, Days> = BTreeMap::new();
+        for (date, day) in days {
+            months.entry(month(date)).or_default().insert(date, day);
+        }
+        for (name, new) in months {
+            let replace = |days: &mut Days| {
+                days.extend(new);
+                days.retain(|_, day| !day.all().is_empty());
+            };
+            self.change(environment, &name, replace).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn set_progress(&self, environment: &str, entry: EntryId) -> Result<(), NodeError> {
+        self.change(environment, PROGRESS, |progress: &mut EntryId| *progress = entry)
+            .await
+    }
+
+    pub(crate) async fn backlog(&self, environment: &str) -> Result<Backlog, NodeError> {
+        let (_, since) = self.documents.json::<EntryId>(environment, PROGRESS, 0).await?;
+        let mut backlog = Backlog {
+            reports: Vec::new(),
+            covers: EntryId::MAX,
+        };
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let page = self
+                .documents
+                .read(environment, NewReports { since, after })
+                .await?;
+            backlog.reports.extend(page.reports);
+            (backlog.covers, next) = (backlog.covers.min(page.covers), page.next);
+        }
+        backlog.reports.sort_unstable();
+        Ok(backlog)
+    }
+
+    /// The files that the sweep must keep.
+    pub async fn used(&self, environment: &str) -> Result<Vec<Digest>, NodeError> {
+        let days = self.days(environment).await?;
+        let files = days.values().flat_map(DayFiles::all);
+        Ok(files.filter_map(|file| file.digest.parse().ok()).collect())
+    }
+
+    pub(crate) async fn put(&self, environment: &str, file: File) -> Result<Stored, FileError> {
+        let name = Name::new(environment, Digest::of(&file.bytes))?;
+        let stored = Stored {
+            digest: name.digest.to_string(),
+            visits: file.visits,
+            bytes: file.bytes.len() as u64,
+        };
+        self.files
+            .put(&name, stream::iter([Ok(Bytes::from(file.bytes))]).boxed())
+            .await?;
+        Ok(stored)
+    }
+
+    /// The content of some of a day's files. One that is lost gives [`ErrorCode::NotFound`].
+    pub(crate) async fn fetch(
+        &self,
+        environment: &str,
+        date: Date,
+        files: &[Stored],
+    ) -> Result<Vec<Vec<u8>>, ApiError> {
+        let mut all = Vec::new();
+        for file in files {
+            let parts = match self
+                .files
+                .get(&Name::new(environment, file.digest.parse()?)?)
+                .await
+            {
+                Err(missing @ FileError::Missing(_)) => {
+                    let why = format!(
+                        "the facts of {date} are lost: {missing}. Put the file store back, or run `rebound insight rebuild`"
+                    );
+                    return Err(ApiError::new(ErrorCode::NotFound, why));
+                }
+                parts => parts?,
+            };
+            all.push(parts.try_collect::<Vec<Bytes>>().await?.concat());
+        }
+        Ok(all)
+    }
+}
+
+fn month(date: Date) -> String {
+    format!("{PREFIX}{:04}-{:02}", date.year(), date.month())
+}
+
+fn date(at: Time) -> Date {
+    let at = jiff::Timestamp::from_microsecond(i64::try_from(at.0).unwrap_or(i64::MAX));
+    jiff::tz::Offset::UTC
+        .to_datetime(at.unwrap_or(jiff::Timestamp::MAX))
+        .date()
+}
+
+pub(crate) fn refusal(error: InsightError) -> ApiError {
+    match error {
+        InsightError::Invalid(field, why) => ApiError::invalid(field, why),
+        other => ApiError::unavailable(&other.to_string()),
+    }
+}

@@ -1,0 +1,260 @@
+//! The leader's care of facts. Start with [`Facts::lead`].
+//!
+//! It stores a file, then names it in its day's list, and then notes its progress. A leader that dies between two steps
+//! leaves a file that the sweep deletes, or reports that the next leader takes in again. Their rows then replace
+//! themselves.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::civil::Date;
+use rebound_insight::{Builder, Day, InsightError, Table, export, files_to_merge};
+use rebound_service::backend::NodeError;
+use rebound_service::documents::unless_damaged;
+use rebound_service::{ApiError, ErrorCode};
+use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::report::Report;
+use tokio::time::Instant;
+
+use super::{DayFiles, Days, Facts, Stored};
+
+/// Shortest pause between two rounds.
+const PAUSE: Duration = Duration::from_secs(2);
+/// The pause is this many times as long as the round took, so facts get a small part of the leader's time.
+const PAUSE_PER_WORK: u32 = 10;
+/// Longest pause. After a failed round the pause doubles up to this.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// How often all environments are looked at, also those without a new report.
+const ALL_EVERY: Duration = Duration::from_secs(600);
+/// How many reports are taken in before the progress is noted.
+const BATCH: usize = 200;
+
+/// The catalogue with which the last report of an older version was completed.
+struct Known {
+    revision: u64,
+    /// False if that revision is deleted or damaged, and this is the newest.
+    is_own: bool,
+    catalogue: Arc<Catalogue>,
+}
+
+impl Facts {
+    /// Keeps the facts of the last `days` days up to date. This server must lead.
+    pub(crate) async fn lead(&self, days: u32) {
+        // The environments that have new reports, and those whose days are to be closed.
+        let (mut new, mut to_close) = (BTreeSet::new(), BTreeSet::new());
+        let (mut all_at, mut pause) = (Instant::now(), PAUSE);
+        loop {
+            tokio::time::sleep(pause).await;
+            let began = Instant::now();
+            new.append(&mut self.revisions.take_stored());
+            if new.is_empty() && to_close.is_empty() && began < all_at {
+                pause = PAUSE;
+                continue;
+            }
+            match self.environments().await {
+                Ok(Some((today, all))) => {
+                    if began >= all_at {
+                        new.extend(all.iter().cloned());
+                        to_close.extend(all);
+                        all_at = began + ALL_EVERY;
+                    }
+                    let oldest = today.saturating_sub(Duration::from_secs(u64::from(days) * 86_400));
+                    for environment in std::mem::take(&mut new) {
+                        if let Err(why) = self.take_in(&environment, oldest).await {
+                            failed(
+                                &environment,
+                                &why.message,
+                                "new reports are not among the facts; it is tried again",
+                            );
+                            new.insert(environment);
+                        }
+                    }
+                    for environment in std::mem::take(&mut to_close) {
+                        if let Err(why) = self.close_days(&environment, oldest, today).await {
+                            failed(
+                                &environment,
+                                &why.message,
+                                "a day's facts are not merged or copied; it is tried again",
+                            );
+                            to_close.insert(environment);
+                        }
+                    }
+                }
+                // The first round after the upgrade looks at all environments.
+                Ok(None) => new.clear(),
+                Err(why) => tracing::debug!(%why, "facts wait until this server can read"),
+            }
+            let least = if new.is_empty() && to_close.is_empty() {
+                PAUSE
+            } else {
+                pause * 2
+            };
+            pause = least.max(began.elapsed() * PAUSE_PER_WORK).min(PAUSE_MAX);
+        }
+    }
+
+    /// Forgets the days before `oldest`, and closes those that have ended and changed. That writes whole days, so it
+    /// is done only every [`ALL_EVERY`].
+    async fn close_days(&self, environment: &str, oldest: Date, today: Date) -> Result<(), ApiError> {
+        let _writing = self.writing.lock().await;
+        let mut days = self.days(environment).await?;
+        let kept = days.split_off(&oldest);
+        self.set_days(
+            environment,
+            days.into_keys().map(|date| (date, DayFiles::default())).collect(),
+        )
+        .await?;
+        let mut outcome = Ok(());
+        for (date, mut day) in kept {
+            if date >= today || day.files.is_empty() {
+                continue;
+            }
+            let closed = async {
+                // Yesterday still gets visits where the sun sets later.
+                if !day.merged && today.yesterday().is_ok_and(|yesterday| date < yesterday) {
+                    if day.files.len() > 1 {
+                        let files = self.fetch(environment, date, &day.files).await?;
+                        day.files = self.merge(environment, files).await?;
+                    }
+                    day.merged = true;
+                    self.set_days(environment, [(date, day.clone())].into()).await?;
+                }
+                if !day.copied && self.receivers.has_bucket() {
+                    self.copy(environment, date, &day.files).await?;
+                    day.copied = true;
+                    self.set_days(environment, [(date, day)].into()).await?;
+                }
+                Ok::<_, ApiError>(())
+            };
+            match closed.await {
+                Err(lost) if lost.code == ErrorCode::NotFound => outcome = Err(lost),
+                other => other?,
+            }
+        }
+        outcome
+    }
+
+    async fn take_in(&self, environment: &str, oldest: Date) -> Result<(), ApiError> {
+        let _writing = self.writing.lock().await;
+        let (backlog, mut known) = (self.backlog(environment).await?, None);
+        for batch in backlog.reports.chunks(BATCH) {
+            let (mut builders, mut done) = (BTreeMap::<Date, Builder>::new(), 0);
+            for (id, visit) in batch {
+                let report = self.report(environment, visit, &mut known).await?;
+                if let Some(report) = report.filter(|report| report.day >= oldest) {
+                    builders.entry(report.day).or_default().add_report(&report);
+                }
+                done = backlog.covers.min(*id);
+            }
+            let (mut days, mut visits) = (Days::new(), 0);
+            for (date, builder) in builders {
+                visits += builder.visits() as u64;
+                days.insert(date, self.append(environment, date, builder).await?);
+            }
+            self.set_days(environment, days).await?;
+            self.set_progress(environment, done).await?;
+            metrics::counter!("rebound_insight_visits_total").increment(visits);
+        }
+        Ok(())
+    }
+
+    /// A visit's newest report, with its assortment; `None` if it was deleted meanwhile, or cannot be read.
+    async fn report(
+        &self,
+        environment: &str,
+        visit: &str,
+        known: &mut Option<Known>,
+    ) -> Result<Option<Report>, ApiError> {
+        let mut report = match self.revisions.report(environment, visit, 0).await {
+            Err(why) if why.rejection().is_some() => return Ok(None),
+            Err(NodeError::Unreadable(why)) => {
+                failed(environment, &why, "a report cannot be read, and gives no facts");
+                return Ok(None);
+            }
+            report => report?,
+        };
+        if !report.assortment.is_empty() || report.catalogue == 0 {
+            return Ok(Some(report));
+        }
+        let known = match known {
+            Some(known) if known.revision == report.catalogue => known,
+            _ => known.insert(self.catalogue(environment, report.catalogue).await?),
+        };
+        let (catalogue, is_own) = (known.catalogue.clone(), known.is_own);
+        self.compute(move || {
+            report.add_assortment(&catalogue, is_own);
+            Ok(Some(report))
+        })
+        .await
+    }
+
+    async fn catalogue(&self, environment: &str, revision: u64) -> Result<Known, ApiError> {
+        let mut found = unless_damaged(self.catalogues.open(environment, revision).await)?;
+        let is_own = found.is_some();
+        if !is_own {
+            found = self.catalogues.open(environment, 0).await?;
+        }
+        Ok(Known {
+            revision,
+            is_own,
+            catalogue: Arc::new(found.unwrap_or_default()),
+        })
+    }
+
+    /// Stores new visits, and returns the day's next list.
+    async fn append(&self, environment: &str, date: Date, builder: Builder) -> Result<DayFiles, ApiError> {
+        let mut day = self.day(environment, date).await?;
+        let new = self.compute(move || builder.finish()).await?;
+        let sizes: Vec<_> = day
+            .files
+            .iter()
+            .map(|file| file.visits)
+            .chain([new.visits])
+            .collect();
+        let first = sizes.len() - files_to_merge(&sizes);
+        let mut files = match self.fetch(environment, date, &day.files[first..]).await {
+            Ok(files) => files,
+            // New visits must not wait until somebody has seen to a lost file.
+            Err(lost) if lost.code == ErrorCode::NotFound => Vec::new(),
+            Err(other) => return Err(other),
+        };
+        day.files.truncate(day.files.len() - files.len());
+        files.push(new.bytes);
+        day.files.extend(self.merge(environment, files).await?);
+        Ok(DayFiles {
+            merged: false,
+            copied: false,
+            ..day
+        })
+    }
+
+    async fn merge(&self, environment: &str, files: Vec<Vec<u8>>) -> Result<Vec<Stored>, ApiError> {
+        let mut stored = Vec::new();
+        for file in self.compute(move || Day::open(&files)?.merge()).await? {
+            stored.push(self.put(environment, file).await?);
+        }
+        Ok(stored)
+    }
+
+    /// Writes a day's tables into the bucket.
+    async fn copy(&self, environment: &str, date: Date, files: &[Stored]) -> Result<(), ApiError> {
+        let files = self.fetch(environment, date, files).await?;
+        let tables = self.compute(move || {
+            let day = Day::open(&files)?;
+            let tables = Table::ALL.into_iter().map(|table| export::parquet(&day, table));
+            tables.collect::<Result<Vec<_>, InsightError>>()
+        });
+        for (table, content) in Table::ALL.into_iter().zip(tables.await?) {
+            let path = format!("insight/{}", export::path(table, environment, date));
+            let copied = self.receivers.replace(&path, &content).await;
+            copied.map_err(|error| ApiError::unavailable(&format!("{}: {}", error.why, error.detail)))?;
+        }
+        Ok(())
+    }
+}
+
+fn failed(environment: &str, why: &str, what: &str) {
+    metrics::counter!("rebound_insight_failures_total").increment(1);
+    tracing::warn!(environment, why, "{what}");
+}

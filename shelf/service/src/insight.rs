@@ -1,0 +1,183 @@
+//! The calls of head office: views of all finished visits. `rebound-insight` computes them. The module `facts` knows
+//! where their rows are, and keeps them up to date.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use rebound_insight::invent::Market;
+use rebound_insight::{Day, Query, Scan, View};
+use rebound_proto::v1;
+use rebound_service::authz::{ADMIN, OPERATE, READ};
+use rebound_service::{ApiError, CallContext, calls};
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::facts::{DayFiles, Facts, refusal};
+use crate::service::ShelfService;
+
+/// How long a view waits for its turn.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(45);
+/// How many days' files a view fetches at once.
+const DAYS_AHEAD: usize = 16;
+/// Longest answer, in bytes. It must fit into one message.
+const ANSWER_BYTES_MAX: usize = 7 * 1024 * 1024;
+
+calls! {
+    /// The calls of head office.
+    Insight(ShelfService);
+    "Insight/View", READ => view(v1::InsightViewRequest) -> v1::InsightViewReply;
+    "Insight/Days", READ => days(v1::InsightDaysRequest) -> v1::InsightDaysReply;
+    "Insight/Rebuild", OPERATE => rebuild(v1::RebuildInsightRequest) -> v1::RebuildInsightReply;
+    "Insight/Invent", ADMIN => invent(v1::InventVisitsRequest) -> v1::InventVisitsReply;
+}
+
+async fn turn(facts: &Facts) -> Result<OwnedSemaphorePermit, ApiError> {
+    let turn = tokio::time::timeout(TURN_WAIT_MAX, facts.turns.clone().acquire_owned()).await;
+    turn.ok()
+        .and_then(Result::ok)
+        .ok_or_else(|| ApiError::overloaded("views that are being computed"))
+}
+
+async fn view(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::InsightViewRequest,
+) -> Result<v1::InsightViewReply, ApiError> {
+    let (facts, environment) = (&service.facts, call.environment());
+    let view = request
+        .view
+        .parse::<View>()
+        .map_err(|why| ApiError::invalid("view", why.to_string()))?;
+    let query = match request.query.as_str() {
+        "" => Query::default(),
+        json => serde_json::from_str(json).map_err(|why| ApiError::invalid("query", why.to_string()))?,
+    };
+    let today = facts.today().await?;
+    let mut days = facts.days(environment).await?;
+    // A phone with a wrong date must not move the default range into the future.
+    let tomorrow = today.tomorrow().unwrap_or(today);
+    let newest = days
+        .range(..=tomorrow)
+        .next_back()
+        .map_or(today, |(date, _)| *date);
+    let mut scan = Scan::new(view, query, newest).map_err(refusal)?;
+    days.retain(|date, _| scan.days().contains(date));
+    let invented = days.values().any(|day| !day.invented.is_empty());
+
+    // The blocking work shares the turn, so it is held until that ends, even if the caller has left.
+    let turn = Arc::new(turn(facts).await?);
+    let fetch = |(date, day): (_, DayFiles)| async move {
+        facts
+            .fetch(environment, date, &day.all())
+            .await
+            .map(|files| (date, files))
+    };
+    let mut fetched = stream::iter(days.into_iter().rev())
+        .map(fetch)
+        .buffered(DAYS_AHEAD)
+        .boxed();
+    while let Some(day) = fetched.next().await {
+        let ((date, files), turn) = (day?, turn.clone());
+        let add = move || {
+            let _turn = turn;
+            scan.add(date, &Day::open(&files)?).map(|()| scan)
+        };
+        scan = facts.compute(add).await?;
+    }
+    let json = facts.compute(move || {
+        let _turn = turn;
+        Ok(serde_json::to_vec(&scan.finish(invented)))
+    });
+    let json = json
+        .await?
+        .map_err(|why| ApiError::unavailable(&why.to_string()))?;
+    if json.len() > ANSWER_BYTES_MAX {
+        return Err(ApiError::invalid(
+            "limit",
+            "the answer is too long; ask for fewer rows at once",
+        ));
+    }
+    Ok(v1::InsightViewReply { json: json.into() })
+}
+
+async fn days(
+    service: &ShelfService,
+    call: &CallContext,
+    _: v1::InsightDaysRequest,
+) -> Result<v1::InsightDaysReply, ApiError> {
+    let (facts, environment) = (&service.facts, call.environment());
+    facts.today().await?;
+    // In this order, the days have every report that is not counted as waiting.
+    let waiting = facts.backlog(environment).await?.reports.len() as u64;
+    let days = facts
+        .days(environment)
+        .await?
+        .into_iter()
+        .map(|(date, day)| v1::InsightDay {
+            day: date.to_string(),
+            bytes: day.all().iter().map(|file| file.bytes).sum(),
+            files: day.all().into_iter().map(|file| file.digest).collect(),
+            invented: !day.invented.is_empty(),
+        });
+    Ok(v1::InsightDaysReply {
+        environment: environment.to_owned(),
+        days: days.collect(),
+        waiting,
+    })
+}
+
+async fn rebuild(
+    service: &ShelfService,
+    call: &CallContext,
+    _: v1::RebuildInsightRequest,
+) -> Result<v1::RebuildInsightReply, ApiError> {
+    let (facts, environment) = (&service.facts, call.environment());
+    facts.today().await?;
+    let _writing = facts.writing.lock().await;
+    facts.set_progress(environment, 0).await?;
+    service.revisions.note_stored(environment);
+    let mut lost_days = Vec::new();
+    for (date, mut day) in facts.days(environment).await? {
+        let digests: Vec<_> = day.all().into_iter().map(|file| file.digest).collect();
+        let lost = service.files.missing(environment, &digests).await?;
+        if !lost.is_empty() {
+            tracing::error!(environment, %date, files = lost.len(), "files of facts are lost");
+            day.files.retain(|file| !lost.contains(&file.digest));
+            day.invented.retain(|file| !lost.contains(&file.digest));
+            facts.set_days(environment, [(date, day)].into()).await?;
+            lost_days.push(date.to_string());
+        }
+    }
+    service.audit(call, "Insight/Rebuild", "");
+    let reports = facts.backlog(environment).await?.reports.len() as u64;
+    Ok(v1::RebuildInsightReply { reports, lost_days })
+}
+
+async fn invent(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::InventVisitsRequest,
+) -> Result<v1::InventVisitsReply, ApiError> {
+    let (facts, environment) = (&service.facts, call.environment());
+    let market =
+        Arc::new(Market::new(request.stores, request.months, facts.today().await?).map_err(refusal)?);
+    let _writing = facts.writing.lock().await;
+    let mut days = facts.days(environment).await?;
+    if request.stores > 0 && days.values().any(|day| !day.files.is_empty()) {
+        let why = "this environment has real visits; invent visits in another one";
+        return Err(ApiError::invalid("environment", why));
+    }
+    days.values_mut().for_each(|day| day.invented.clear());
+    let mut visits = 0;
+    for date in market.days() {
+        let market = market.clone();
+        for file in facts.compute(move || market.files(date)).await? {
+            visits += file.visits as u64;
+            let stored = facts.put(environment, file).await?;
+            days.entry(date).or_default().invented.push(stored);
+        }
+    }
+    facts.set_days(environment, days).await?;
+    service.audit(call, "Insight/Invent", "");
+    Ok(v1::InventVisitsReply { visits })
+}

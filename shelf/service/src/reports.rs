@@ -1,0 +1,266 @@
+//! Computes the report of a visit, and writes it as the next revision of the visit's document. Start with
+//! [`Reports::current`]; [`next_step`] decides what it does.
+
+use std::collections::BTreeMap;
+
+use rebound_core::command::Finish;
+use rebound_core::limits::REPORT_LASTS;
+use rebound_core::query::{GetVisit, GetVisitBefore, JobView, VisitView};
+use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::state::visits::{
+    REPLACES_LABEL, REPORT, Summary, VisitCommand, VisitRef, VisitState, label,
+};
+use rebound_service::backend::NodeError;
+use rebound_service::documents::{DocumentStore, LEVEL};
+use rebound_shelf::report::{Basis, Report};
+use rebound_shelf::visit::{Answer, Visit};
+use serde::{Deserialize, Serialize};
+
+use crate::answers::all_answers;
+use crate::catalogues::Catalogues;
+use crate::deliveries::Deliveries;
+use crate::pictures::Pictures;
+use crate::results::{add_photos, with_outcome};
+use crate::revisions::{Made, Revisions};
+use crate::threads::Threads;
+
+mod photos;
+mod shared;
+mod step;
+
+use step::{Situation, Step, Then, next_step};
+
+/// A score of 1 in a visit's record.
+pub const FULL_SCORE: f64 = 10_000.0;
+
+/// The revisions of the catalogue and of the rep's answers from which a report was made. They are stored in the `note`
+/// of the report's document.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct MadeFrom {
+    catalogue: u64,
+    /// The sum of the revisions of both lists of answers. Only older servers read it.
+    answers: u64,
+}
+
+/// Makes and stores reports.
+pub struct Reports {
+    pub documents: DocumentStore,
+    pub threads: Threads,
+    pub catalogues: Catalogues,
+    pub pictures: Pictures,
+    pub revisions: Revisions,
+    pub deliveries: Deliveries,
+    pub shared: shared::SharedReports,
+}
+
+impl Reports {
+    /// Does what the core has ordered for a visit: the summary of its newest report, its next report, or both.
+    pub async fn make(&self, environment: &str, id: &str) -> Result<(), NodeError> {
+        let visit = VisitRef::Id(id.to_owned());
+        let query = GetVisit { visit };
+        let mut view = self.documents.read(environment, query.clone()).await?;
+        if view.is_recorded && view.row.record.summarised < view.row.report {
+            let stored = self.revisions.report(environment, id, view.row.report).await?;
+            self.summarise(environment, &view, &stored).await?;
+            view = self.documents.read(environment, query).await?;
+        }
+        if view.is_due {
+            self.current(environment, &view, false).await?;
+        }
+        Ok(())
+    }
+
+    /// The report with all photos and answers so far. It is preliminary until the visit is finished. After that, new
+    /// photos are stored as the next revision at once, and answers when the core says so.
+    ///
+    /// `refresh` uses the newest catalogue, and stores answers at once.
+    pub async fn current(
+        &self,
+        environment: &str,
+        view: &VisitView,
+        refresh: bool,
+    ) -> Result<Made, NodeError> {
+        let update = self.update(environment, view, refresh);
+        if refresh {
+            return update.await;
+        }
+        self.shared
+            .get(environment, &view.row.id, view.version, update)
+            .await
+    }
+
+    /// Does the work of [`Self::current`].
+    async fn update(&self, environment: &str, view: &VisitView, refresh: bool) -> Result<Made, NodeError> {
+        let (id, newest) = (&view.row.id, view.row.report);
+        let mut situation = Situation::of(view, refresh);
+        if situation.depends_on_content() {
+            let stored = self.revisions.report(environment, id, newest).await?;
+            situation.lacks_results = !has_results(view, &stored);
+            situation.was_closed = stored.is_partial() && view.row.state == VisitState::Complete;
+        }
+        let (catalogue, then) = match next_step(&situation) {
+            Step::Keep => return self.revisions.get(environment, id, newest).await,
+            Step::Refuse => {
+                let field = "refresh";
+                let why = format!("the results of visit {id} are deleted, so its report stays as it is");
+                return Err(CommandError::Invalid { field, why }.into());
+            }
+            Step::Compute(catalogue, then) => (Some(catalogue), then),
+            Step::Amend(then) => (None, then),
+        };
+        let (count, answers) = all_answers(&self.documents, environment, id).await?;
+        let mut report = if let Some(catalogue) = catalogue {
+            self.compute(environment, view, catalogue, answers).await?
+        } else {
+            let mut stored = self.revisions.report(environment, id, newest).await?;
+            stored.note_answers(&answers);
+            if situation.has_photos {
+                stored.note_late_photos();
+            }
+            stored
+        };
+        match then {
+            Then::Store => return self.store(environment, view, report, count).await,
+            Then::Show => (report.revision, report.newer_answers) = (number(newest), situation.has_answers),
+            Then::Preview => {}
+        }
+        Made::of(&report)
+    }
+
+    /// Computes a preliminary report from the visit's results, with this revision of the catalogue.
+    async fn compute(
+        &self,
+        environment: &str,
+        view: &VisitView,
+        catalogue: u64,
+        answers: Vec<Answer>,
+    ) -> Result<Report, NodeError> {
+        let mut photos = Vec::new();
+        for job in &view.jobs {
+            add_photos(&self.documents, environment, job, &mut photos).await?;
+        }
+        let index = self.catalogues.index(environment, catalogue).await?;
+        let replacement =
+            |job: &JobView| Some((job.id.0, label(&job.job.labels, REPLACES_LABEL)?.to_owned()));
+        let (record, state) = (&view.row.record, view.row.state);
+        let (taught, last) = tokio::join!(
+            self.pictures.taught_before(environment, view),
+            self.last_range(environment, &view.row.id)
+        );
+        // Both only weigh doubts.
+        if let Some(why) = taught.as_ref().err().or(last.as_ref().err()) {
+            tracing::warn!(environment, visit = view.row.id, %why, "a report is made without learnt pictures or the store's last visit");
+        }
+        let mut visit = Visit {
+            id: view.row.id.clone(),
+            name: record.name.clone(),
+            rep: record.rep.clone(),
+            store: record.store.clone(),
+            day: record.date,
+            photos: Vec::new(),
+            closed: state.is_finished(),
+            partial: state == VisitState::Partial || record.archived,
+            replacements: view.jobs.iter().filter_map(replacement).collect(),
+            reported: view.reported.clone(),
+            taught: taught.unwrap_or_default(),
+            last: last.unwrap_or_default(),
+            answers,
+        };
+        let ids = photos::PhotoIds::of(&view.jobs);
+        let compute = move || {
+            visit.photos = photos.into_iter().map(with_outcome).collect();
+            let basis = Basis {
+                index: &index,
+                version: catalogue,
+                language: index.catalogue().language,
+                revision: 0,
+            };
+            ids.report(visit, |visit| Report::of(visit, basis))
+        };
+        Ok(self.threads.in_turn(compute).await?)
+    }
+
+    /// What the store had and lacked at the visit before this one.
+    async fn last_range(&self, environment: &str, visit: &str) -> Result<BTreeMap<String, bool>, NodeError> {
+        let id = visit.to_owned();
+        match self.documents.read(environment, GetVisitBefore { id }).await? {
+            Some(last) => Ok(self.revisions.report(environment, &last, 0).await?.range()),
+            None => Ok(BTreeMap::new()),
+        }
+    }
+
+    /// Stores a report of the visit as it was in `view`. If another revision was written meanwhile, returns that one.
+    async fn store(
+        &self,
+        environment: &str,
+        view: &VisitView,
+        mut report: Report,
+        answers: u64,
+    ) -> Result<Made, NodeError> {
+        let (id, after) = (&view.row.id, view.row.report);
+        report.revision = number(after + 1);
+        let pack = move || {
+            let made = Made::of(&report)?;
+            let content = zstd::bulk::compress(&made.json, LEVEL).map_err(|_| RequestError::Unknown)?;
+            Ok::<_, NodeError>((report, made, content))
+        };
+        let (mut report, made, content) = self.threads.in_turn(pack).await??;
+        let catalogue = report.catalogue;
+        let finish = Finish {
+            basis: view.covers,
+            note: serde_json::to_string(&MadeFrom { catalogue, answers }).unwrap_or_default(),
+            lasts: REPORT_LASTS,
+            send: self.deliveries.has_receiver(environment).await?,
+        };
+        let name = format!("{REPORT}{id}");
+        let written = self.documents.put(environment, &name, after, content, finish);
+        let written = written.await;
+        self.revisions.note_stored(environment);
+        let made = match written {
+            Ok(_) => made,
+            Err(why) if why.is_changed() => {
+                let newest = self.revisions.get(environment, id, 0).await?;
+                report = self.revisions.parse(environment, id, &newest)?;
+                newest
+            }
+            Err(refused) => return Err(refused),
+        };
+        if view.is_recorded {
+            self.summarise(environment, view, &report).await?;
+        }
+        Ok(made)
+    }
+
+    /// Tells the core what a stored report says about its visit.
+    async fn summarise(&self, environment: &str, view: &VisitView, report: &Report) -> Result<(), NodeError> {
+        // Another writer's revision may have jobs that are newer than the view.
+        let is_covered = report.shelves.iter().all(|photo| photo.job <= view.covers);
+        let summary = Summary {
+            revision: report.revision.into(),
+            store: report.store.store.clone(),
+            date: report.day,
+            score: report
+                .figures
+                .perfect_store
+                .map(|score| (score * FULL_SCORE).round() as u16),
+            archived: is_covered && !has_results(view, report),
+        };
+        // The call that stored the report may have been cancelled before it noted that.
+        self.revisions.note_stored(environment);
+        let id = view.row.id.clone();
+        let command = VisitCommand::Summarise { id, summary };
+        self.documents.write(environment, command).await.map(drop)
+    }
+}
+
+/// True if all results that a report was made of still exist. The record alone does not know of jobs that were deleted
+/// before it was made.
+fn has_results(view: &VisitView, report: &Report) -> bool {
+    let exists = |id| view.jobs.binary_search_by_key(&id, |job| job.id.0).is_ok();
+    !view.row.record.archived && report.shelves.iter().all(|photo| exists(photo.job))
+}
+
+fn number(revision: u64) -> u32 {
+    u32::try_from(revision).unwrap_or(u32::MAX)
+}

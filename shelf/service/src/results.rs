@@ -1,0 +1,122 @@
+//! Reads the photos of jobs, and what the recogniser saw on them.
+
+use rebound_core::limits::RESULTS_PAGE_MAX;
+use rebound_core::query::{GetPhotos, GetResults, JobView};
+use rebound_core::records::ResultRecord;
+use rebound_core::types::JobId;
+use rebound_service::backend::{NodeError, PhotoList, ResultsPage};
+use rebound_service::documents::DocumentStore;
+use rebound_shelf::seen::Recognised;
+use rebound_shelf::visit::{Confirmed, Outcome, Photo};
+use rebound_text::hide_signature;
+
+/// Adds the photos of a job, each with its result if it has one. The results are not parsed yet.
+pub async fn add_photos(
+    documents: &DocumentStore,
+    environment: &str,
+    job: &JobView,
+    photos: &mut Vec<(Photo, Option<ResultRecord>)>,
+) -> Result<(), NodeError> {
+    let (id, begin) = (job.id, photos.len());
+    let mut next = Some(0);
+    while let Some(first) = next {
+        let query = GetResults {
+            job: id,
+            first,
+            limit: RESULTS_PAGE_MAX,
+        };
+        let ResultsPage { results, next: more } = documents.load(environment, query).await?;
+        let read = |(task, uri, result): (u64, String, ResultRecord)| {
+            (photo(id, task, &uri, Outcome::Waiting), Some(result))
+        };
+        photos.extend(results.into_iter().map(read));
+        next = more.filter(|more| *more > first);
+    }
+    if (photos.len() - begin) as u64 == job.job.tasks {
+        return Ok(());
+    }
+    // Also add the photos without a result: as waiting if the job is still running, else as cancelled.
+    let known: std::collections::BTreeSet<u64> =
+        photos[begin..].iter().map(|(photo, _)| photo.task).collect();
+    let mut task = 0;
+    while task < job.job.tasks {
+        let PhotoList { first, photos: list } =
+            documents.load(environment, GetPhotos { job: id, task }).await?;
+        let outcome = if job.job.phase.is_live() {
+            Outcome::Waiting
+        } else {
+            Outcome::Failed("cancelled".to_owned())
+        };
+        let missing = (first..)
+            .zip(list.iter())
+            .filter(|(task, _)| !known.contains(task));
+        photos.extend(missing.map(|(task, uri)| (photo(id, task, uri, outcome.clone()), None)));
+        task = (first + list.len()).max(task + 1);
+    }
+    Ok(())
+}
+
+/// What the recogniser saw on a photo: nothing, if its result is deleted or unusable.
+pub async fn seen(
+    documents: &DocumentStore,
+    environment: &str,
+    job: u64,
+    task: u64,
+) -> Result<Recognised, NodeError> {
+    let query = GetResults {
+        job: JobId(job),
+        first: task,
+        limit: 1,
+    };
+    let found = match documents.load(environment, query).await {
+        Err(why) if why.rejection().is_some() => None,
+        page => page?.results.pop().filter(|(found, ..)| *found == task),
+    };
+    let seen = found.and_then(|(.., result)| Recognised::parse(&result.output.plain()).ok());
+    Ok(seen.unwrap_or_default())
+}
+
+/// The URI of a pack's photo as it was submitted. If the job has expired, only the part before the query is known.
+pub async fn whole_uri(
+    documents: &DocumentStore,
+    environment: &str,
+    pack: &Confirmed,
+) -> Result<String, NodeError> {
+    let query = GetPhotos {
+        job: JobId(pack.job),
+        task: pack.task,
+    };
+    match documents.load(environment, query).await {
+        Ok(PhotoList { first, photos }) => {
+            let found = (first..).zip(photos.iter()).find(|(task, _)| *task == pack.task);
+            Ok(found.map_or(pack.uri.as_str(), |(_, uri)| uri).to_owned())
+        }
+        Err(why) if why.rejection().is_some() => Ok(pack.uri.clone()),
+        Err(refused) => Err(refused),
+    }
+}
+
+/// Gives a photo the outcome that its result says, if it has one.
+pub fn with_outcome((photo, result): (Photo, Option<ResultRecord>)) -> Photo {
+    let Some(result) = result else { return photo };
+    let output = result.output.plain();
+    let outcome = match result.cause {
+        None => Recognised::parse(&output).map_or_else(|why| Outcome::Failed(why.to_string()), Outcome::Seen),
+        Some(_) => Outcome::Failed(String::from_utf8_lossy(&output).into_owned()),
+    };
+    Photo { outcome, ..photo }
+}
+
+/// A photo of a visit, for its report. The URI's query string is removed, because it may contain a signature.
+fn photo(job: JobId, task: u64, uri: &str, outcome: Outcome) -> Photo {
+    Photo {
+        job: job.0,
+        task,
+        uri: hide_signature(uri)
+            .split('?')
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+        outcome,
+    }
+}

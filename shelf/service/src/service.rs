@@ -1,0 +1,81 @@
+//! Puts the shelf's parts together.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use rebound_service::Service;
+
+use crate::catalogues::Catalogues;
+use crate::deliveries::Deliveries;
+use crate::facts::Facts;
+use crate::galleries::Galleries;
+use crate::pack_groups::Doubts;
+use crate::pictures::Pictures;
+use crate::reports::Reports;
+use crate::revisions::Revisions;
+use crate::threads::Threads;
+use crate::upload_memory::{FaultCache, StripBudget};
+
+/// The shelf's calls on one server. It dereferences to the scheduler's [`Service`], which checks callers and reaches
+/// the node.
+pub struct ShelfService {
+    pub scheduler: Arc<Service>,
+    pub(crate) threads: Threads,
+    pub(crate) catalogues: Catalogues,
+    pub(crate) revisions: Revisions,
+    pub(crate) pictures: Pictures,
+    pub(crate) deliveries: Deliveries,
+    pub(crate) reports: Reports,
+    pub(crate) facts: Facts,
+    pub(crate) galleries: Galleries,
+    pub(crate) doubts: Doubts,
+    pub(crate) strip_budget: StripBudget,
+    pub(crate) fault_cache: FaultCache,
+}
+
+impl ShelfService {
+    pub fn new(scheduler: Arc<Service>) -> ShelfService {
+        let documents = &scheduler.documents;
+        let threads = Threads::new(std::thread::available_parallelism().map_or(1, usize::from));
+        let catalogues = Catalogues::new(documents, &threads);
+        let revisions = Revisions::new(documents, &threads);
+        let pictures = Pictures::new(documents, &catalogues);
+        let deliveries = Deliveries {
+            documents: documents.clone(),
+            webhooks: scheduler.webhooks.clone(),
+            receivers: scheduler.receivers.clone(),
+            daily: scheduler.daily.clone(),
+            lanes: Default::default(),
+        };
+        ShelfService {
+            reports: Reports {
+                documents: documents.clone(),
+                threads: threads.clone(),
+                catalogues: catalogues.clone(),
+                pictures: pictures.clone(),
+                revisions: revisions.clone(),
+                deliveries: deliveries.clone(),
+                shared: Default::default(),
+            },
+            facts: Facts::new(&scheduler, &threads, &catalogues, &revisions),
+            galleries: Galleries::new(&scheduler, &threads, &catalogues, &pictures),
+            doubts: Doubts::new(documents, &revisions),
+            strip_budget: StripBudget::default(),
+            fault_cache: FaultCache::default(),
+            threads,
+            catalogues,
+            revisions,
+            pictures,
+            deliveries,
+            scheduler,
+        }
+    }
+}
+
+impl Deref for ShelfService {
+    type Target = Service;
+
+    fn deref(&self) -> &Service {
+        &self.scheduler
+    }
+}

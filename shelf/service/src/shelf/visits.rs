@@ -1,0 +1,329 @@
+//! The calls that open, fill, close and list visits.
+
+use jiff::civil::Date;
+use rebound_core::codec::client;
+use rebound_core::command::Open;
+use rebound_core::limits::{NAME_BYTES_MAX, VISIT_IDLE};
+use rebound_core::query::{IsConfined, ListVisits, VisitRow, VisitView, WatchVisit};
+use rebound_core::reply::CommandError;
+use rebound_core::state::visits::{
+    ID_LABEL, OpenVisit, REPLACES_LABEL, STORE_LABEL, VISIT_LABEL, VisitCommand, VisitRef, VisitState,
+    parse_date,
+};
+use rebound_core::types::JobId;
+use rebound_proto::v1;
+use rebound_service::documents::unless_damaged;
+use rebound_service::jobs::open_job;
+use rebound_service::{ApiError, CallContext, ErrorCode};
+use rebound_shelf::report::is_unknown_store;
+use rebound_shelf::visit::short_name;
+
+use crate::reports::FULL_SCORE;
+use crate::service::ShelfService;
+
+pub(super) async fn open_visit(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::OpenVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    if let Some(rep) = call.rep() {
+        if !request.rep.is_empty() && request.rep != rep {
+            return Err(ApiError::denied(
+                "rep: a rep opens visits only under her own name",
+            ));
+        }
+        if !request.recogniser.is_empty() {
+            return Err(ApiError::denied(
+                "recogniser: a rep's visits use the environment's",
+            ));
+        }
+        if request.id.is_empty() {
+            return Err(ApiError::invalid("id", "a rep must choose the visit's id"));
+        }
+    }
+    let open = OpenVisit {
+        name: unless_empty(request.name).unwrap_or_else(|| request.id.clone()),
+        id: request.id,
+        store: request.store,
+        rep: request.rep,
+        recogniser: request.recogniser,
+        date: date("date", &request.date)?,
+        idle: match request.close_after_us {
+            0 => VISIT_IDLE,
+            us => us,
+        },
+    };
+    let opened = change(service, call, request.timeout_us, VisitCommand::Open(open)).await;
+    // Another rep's visit gives the same conflict, whatever its store is.
+    opened.map_err(|error| match error.code {
+        ErrorCode::NotFound if call.rep().is_some() => CommandError::Conflict { what: "id" }.into(),
+        _ => error,
+    })
+}
+
+pub(super) async fn add_photos(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::AddPhotosRequest,
+) -> Result<v1::OpenReply, ApiError> {
+    check_photos_of_rep(service, call, &request).await?;
+    let visit = reference(request.visit.clone(), request.by_id);
+    let view = service.visit(call, request.timeout_us, visit).await?;
+    let opened = open_job(
+        service,
+        call,
+        request.timeout_us,
+        None,
+        job_of_visit(&view, request)?,
+    )
+    .await?;
+    Ok(client::opened(&opened))
+}
+
+/// Refuses a rep who chooses a spec, or who names photos by URI while her environment may name any URI.
+pub(crate) async fn check_photos_of_rep(
+    service: &ShelfService,
+    call: &CallContext,
+    request: &v1::AddPhotosRequest,
+) -> Result<(), ApiError> {
+    if call.rep().is_none() {
+        return Ok(());
+    }
+    if request
+        .spec
+        .as_ref()
+        .is_some_and(|spec| *spec != v1::JobSpec::default())
+    {
+        return Err(ApiError::denied(
+            "spec: a rep's photos run with the environment's recogniser",
+        ));
+    }
+    if !service.read(call, request.timeout_us, IsConfined).await? {
+        return Err(ApiError::denied(
+            "a rep may add photos by URL only from the environment's places, and it has none; upload the photo",
+        ));
+    }
+    Ok(())
+}
+
+/// The job that reads these photos of a visit.
+pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> Result<Open, ApiError> {
+    let VisitRow { id, record, .. } = view.row.clone();
+    let mut spec = request.spec.unwrap_or_default();
+    if spec.recogniser.is_empty() {
+        spec.recogniser.clone_from(&view.recogniser);
+    }
+    let (mut open, _) = client::open(v1::OpenRequest {
+        idempotency_key: request.idempotency_key,
+        spec: Some(spec),
+        photos: request.photos,
+        close: true,
+        ..Default::default()
+    })?;
+    let labels = [
+        (VISIT_LABEL, record.name),
+        (ID_LABEL, id),
+        (STORE_LABEL, record.store),
+        (
+            REPLACES_LABEL,
+            short_name(&request.replaces, NAME_BYTES_MAX).to_owned(),
+        ),
+    ];
+    for (key, value) in labels.into_iter().filter(|(_, value)| !value.is_empty()) {
+        open.labels.retain(|(other, _)| other != key);
+        open.labels.push((key.to_owned(), value));
+    }
+    open.labels.sort();
+    Ok(open)
+}
+
+pub(super) async fn close_visit(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::CloseVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let visit = reference(request.visit, request.by_id);
+    let view = service.visit(call, request.timeout_us, visit).await?;
+    // A visit loses photos only if its client deletes them, so the count still holds when it is closed.
+    if view.photos() < request.photos && !view.row.record.archived {
+        return Err(too_few_photos(view.photos(), request.photos));
+    }
+    let id = view.row.id;
+    change(service, call, request.timeout_us, VisitCommand::Close { id }).await
+}
+
+fn too_few_photos(have: u64, sent: u64) -> ApiError {
+    let message =
+        format!("photos: the visit has {have} of {sent} photos; send the others, then close it again");
+    ApiError::new(ErrorCode::Aborted, &message).with_details(v1::Refusal {
+        kind: v1::refusal::Kind::Conflict.into(),
+        field: "photos".to_owned(),
+        message,
+        ..Default::default()
+    })
+}
+
+pub(super) async fn watch_visit(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::WatchVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let (id, seen, timeout_us) = (request.visit, request.seen, request.timeout_us);
+    let mut view = service.visit(call, timeout_us, VisitRef::Id(id.clone())).await?;
+    if view.version == seen {
+        let watch = WatchVisit { id: id.clone(), seen };
+        view = service.read(call, timeout_us, watch).await?;
+        // Another rep may have taken the id of a visit that was deleted meanwhile.
+        if !call.sees_visit(&id, &view.row.record) {
+            return Err(VisitRef::Id(id).missing().into());
+        }
+    }
+    reply(service, call, view).await
+}
+
+pub(super) async fn get_visit(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::GetVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let visit = match request.job {
+        0 => reference(request.visit, request.by_id),
+        job => VisitRef::Job(JobId(job)),
+    };
+    describe(service, call, request.timeout_us, visit).await
+}
+
+pub(super) async fn visits(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::VisitsRequest,
+) -> Result<v1::VisitsReply, ApiError> {
+    let state = match v1::VisitState::try_from(request.state) {
+        Ok(v1::VisitState::Unspecified) => None,
+        Ok(v1::VisitState::Open) => Some(VisitState::Open),
+        Ok(v1::VisitState::Working) => Some(VisitState::Working),
+        Ok(v1::VisitState::Complete) => Some(VisitState::Complete),
+        Ok(v1::VisitState::Partial) => Some(VisitState::Partial),
+        Err(_) => {
+            return Err(ApiError::invalid(
+                "state",
+                "is not a state that this server knows",
+            ));
+        }
+    };
+    if call
+        .rep()
+        .is_some_and(|rep| !request.rep.is_empty() && request.rep != rep)
+    {
+        return Ok(v1::VisitsReply::default());
+    }
+    let mut query = ListVisits {
+        after: request.after,
+        limit: request.limit,
+        store: unless_empty(request.store),
+        rep: call.rep().map(str::to_owned).or(unless_empty(request.rep)),
+        state,
+        from: date("from", &request.from)?,
+        to: date("to", &request.to)?,
+    };
+    let mut page = service.view(call, request.timeout_us, query.clone()).await?;
+    // A short page ends at the last visit that was looked at. A rep must not learn the id of another's visit from that.
+    while call.rep().is_some()
+        && let Some(next) = page.next.take()
+    {
+        if let Some(own) = page.visits.last() {
+            page.next = Some(own.id.clone());
+            break;
+        }
+        query.after = next;
+        page = service.view(call, request.timeout_us, query.clone()).await?;
+    }
+    Ok(v1::VisitsReply {
+        visits: page.visits.into_iter().map(message).collect(),
+        next: page.next.unwrap_or_default(),
+    })
+}
+
+/// The visit that the fields `visit` and `by_id` of a request name.
+pub(super) fn reference(visit: String, by_id: bool) -> VisitRef {
+    if by_id {
+        VisitRef::Id(visit)
+    } else {
+        VisitRef::Name(visit)
+    }
+}
+
+/// Runs a command on a visit, and answers with the visit after it.
+async fn change(
+    service: &ShelfService,
+    call: &CallContext,
+    timeout_us: u64,
+    command: VisitCommand,
+) -> Result<v1::VisitReply, ApiError> {
+    let id = service.write(call, timeout_us, command).await?;
+    let reply = describe(service, call, timeout_us, VisitRef::Id(id)).await;
+    reply.map_err(ApiError::after_write)
+}
+
+async fn describe(
+    service: &ShelfService,
+    call: &CallContext,
+    timeout_us: u64,
+    visit: VisitRef,
+) -> Result<v1::VisitReply, ApiError> {
+    let view = service.visit(call, timeout_us, visit).await?;
+    reply(service, call, view).await
+}
+
+async fn reply(
+    service: &ShelfService,
+    call: &CallContext,
+    view: VisitView,
+) -> Result<v1::VisitReply, ApiError> {
+    let index = service.catalogues.index(call.environment(), view.catalogue());
+    // Reps can go on with their visits while the catalogue is damaged.
+    let index = unless_damaged(index.await)?;
+    Ok(v1::VisitReply {
+        unknown_store: is_unknown_store(&view.row.record.store, index.catalogue()),
+        version: view.version,
+        photos: view.photos(),
+        recogniser: view.recogniser,
+        visit: Some(message(view.row)),
+    })
+}
+
+fn message(row: VisitRow) -> v1::Visit {
+    let state = match row.state {
+        VisitState::Open => v1::VisitState::Open,
+        VisitState::Working => v1::VisitState::Working,
+        VisitState::Complete => v1::VisitState::Complete,
+        VisitState::Partial => v1::VisitState::Partial,
+    };
+    v1::Visit {
+        visit: row.address,
+        id: row.id,
+        state: state.into(),
+        live_jobs: row.live_jobs,
+        report: row.report,
+        closes_at_us: row.closes_at.map_or(0, |at| at.0),
+        held_until_us: row.held_until.map_or(0, |at| at.0),
+        date: row.record.date.to_string(),
+        score: row.record.score.map(|score| f64::from(score) / FULL_SCORE),
+        name: row.record.name,
+        store: row.record.store,
+        rep: row.record.rep,
+    }
+}
+
+fn unless_empty(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn date(field: &'static str, text: &str) -> Result<Option<Date>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let date =
+        parse_date(text).ok_or_else(|| ApiError::invalid(field, "must be a date such as 2026-12-28"))?;
+    Ok(Some(date))
+}

@@ -1,0 +1,168 @@
+//! Receives the bytes of a photo, removes their metadata, and stores them. Start with [`store`].
+//!
+//! While a photo arrives it waits on the disk, and holds no permit. Only whole photos are read into memory, a few at a
+//! time. So neither slow senders nor many senders delay others or fill the memory.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::{BoxStream, iter};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use rebound_core::query::{GetUploadUsage, UploadUsage};
+use rebound_core::reply::CommandError;
+use rebound_core::state::uploads::{UploadId, UploadedFile};
+use rebound_proto::limits::UPLOAD_BYTES_MAX;
+use rebound_proto::{UPLOAD_FORMAT_FIELD, v1};
+use rebound_service::backend::{Consistency, Digest, Name, Spool};
+use rebound_service::{ApiError, CallContext, ErrorCode};
+use rebound_strip::{Format, HEAD_BYTES};
+use sha2::{Digest as _, Sha256};
+use tokio::time::{Instant, timeout_at};
+
+use crate::service::ShelfService;
+use crate::upload_memory::BUDGET_BYTES;
+
+/// Longest wait for the next part of a photo, and for all of it. The web door's own limits are a little shorter.
+const PART_TIMEOUT: Duration = Duration::from_secs(35);
+const PHOTO_TIMEOUT: Duration = Duration::from_secs(11 * 60);
+/// A photo counts as at least this many bytes, so that at most 16 are on their way to other servers or to S3.
+const SHARE_BYTES_MIN: u32 = BUDGET_BYTES / 16;
+/// Longest wait for a share of the budget.
+const BUDGET_TIMEOUT: Duration = Duration::from_secs(30);
+/// Length of the parts in which a stripped photo is written, in bytes.
+const PART_BYTES: usize = 256 * 1024;
+
+/// The messages of an upload, as they arrive.
+pub type Incoming = BoxStream<'static, Result<v1::StoreUploadRequest, ApiError>>;
+
+/// What tells one photo from another that is sent under the same id.
+pub(super) fn fingerprint(digest: Digest) -> [u8; 16] {
+    std::array::from_fn(|at| digest.0[at])
+}
+
+pub(super) fn check_length(bytes: u64) -> Result<(), ApiError> {
+    if bytes > UPLOAD_BYTES_MAX {
+        let why = format!(
+            "the photo has more than {} MiB; shrink it, for example to 2560 pixels",
+            UPLOAD_BYTES_MAX >> 20
+        );
+        return Err(ApiError::new(ErrorCode::OutOfRange, why));
+    }
+    Ok(())
+}
+
+/// Refuses a photo that `Add` would refuse for its length, which a client need not announce. So it leaves no file.
+fn check_quota(usage: &UploadUsage, more: u64) -> Result<(), CommandError> {
+    let (have, limit) = (usage.used.bytes, usage.settings.quota_bytes);
+    if have + more > limit {
+        return Err(CommandError::Quota {
+            field: "photo",
+            what: "bytes of uploaded photos",
+            have,
+            more,
+            limit,
+            retry_at: None,
+            retry_after: Duration::ZERO,
+        });
+    }
+    Ok(())
+}
+
+fn refuse(error: rebound_strip::Error) -> ApiError {
+    let field = match error {
+        rebound_strip::Error::Damaged => "content",
+        _ => UPLOAD_FORMAT_FIELD,
+    };
+    let why = format!("the photo {error}");
+    CommandError::Invalid { field, why }.into()
+}
+
+pub(super) async fn store(
+    service: &ShelfService,
+    call: &CallContext,
+    mut messages: Incoming,
+) -> Result<v1::UploadReceipt, ApiError> {
+    let until = Instant::now() + PHOTO_TIMEOUT;
+    let mut message = next(&mut messages, until).await?;
+    let mut spool = None;
+    if !message.compare_only {
+        spool = Some(service.files.spool(call.environment()).await?);
+    }
+    let (mut hash, mut head, mut bytes) = (Sha256::new(), Vec::new(), 0);
+    loop {
+        bytes += message.content.len() as u64;
+        check_length(bytes)?;
+        head.extend(message.content.iter().take(HEAD_BYTES - head.len()));
+        if head.len() == HEAD_BYTES || message.last {
+            Format::of(&head).map_err(refuse)?;
+        }
+        hash.update(&message.content);
+        if let Some(spool) = &mut spool {
+            spool.write(std::mem::take(&mut message.content)).await?;
+        }
+        if message.last {
+            break;
+        }
+        message = next(&mut messages, until).await?;
+    }
+    let file = match spool {
+        Some(spool) => strip_and_put(service, call, spool, bytes as u32).await?.key(),
+        None => String::new(),
+    };
+    let fingerprint = Bytes::copy_from_slice(&fingerprint(Digest(hash.finalize().into())));
+    Ok(v1::UploadReceipt { fingerprint, file })
+}
+
+async fn next(messages: &mut Incoming, until: Instant) -> Result<v1::StoreUploadRequest, ApiError> {
+    let next = timeout_at(until.min(Instant::now() + PART_TIMEOUT), messages.try_next()).await;
+    let slow = |_| {
+        ApiError::new(
+            ErrorCode::DeadlineExceeded,
+            "the photo came too slowly; send it again",
+        )
+    };
+    let cut_off = || ApiError::invalid("content", "the upload was cut off; send the photo again");
+    next.map_err(slow)??.ok_or_else(cut_off)
+}
+
+async fn strip_and_put(
+    service: &ShelfService,
+    call: &CallContext,
+    spool: Box<dyn Spool>,
+    bytes: u32,
+) -> Result<Name, ApiError> {
+    let share = service
+        .strip_budget
+        .0
+        .clone()
+        .acquire_many_owned(bytes.max(SHARE_BYTES_MIN));
+    let Ok(Ok(share)) = tokio::time::timeout(BUDGET_TIMEOUT, share).await else {
+        return Err(ApiError::unavailable(
+            "too many photos wait to be stored; send it again",
+        ));
+    };
+    let sent = spool.read().await?;
+    // The thread goes on if the caller leaves, so it must hold the share.
+    let stripped = service.threads.run(move || {
+        let stripped = rebound_strip::strip(&sent)?;
+        Ok((Digest::of(&stripped), Bytes::from(stripped), share))
+    });
+    let (digest, content, _share) = stripped.await?.map_err(refuse)?;
+    let (usage, _) = service
+        .node
+        .read(call.origin(0), Consistency::Stale, GetUploadUsage)
+        .await?;
+    check_quota(&usage, content.len() as u64)?;
+    let id = UploadId {
+        at: usage.now,
+        nonce: rand::random(),
+        bytes: content.len() as u32,
+    };
+    let name = Name::of_upload(call.environment(), UploadedFile { id, digest: digest.0 })?;
+    let parts: Vec<_> = content
+        .chunks(PART_BYTES)
+        .map(|part| Ok(content.slice_ref(part)))
+        .collect();
+    service.files.put_upload(&name, iter(parts).boxed()).await?;
+    Ok(name)
+}
