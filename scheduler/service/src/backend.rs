@@ -55,7 +55,7 @@ pub struct Backend {
     pub users: Users,
 }
 
-/// The server on which the service runs: what it knows of its cluster, its credentials, and its files.
+/// The server on which the service runs: what it knows of its cluster, its credentials, files, clock and threads.
 #[async_trait]
 pub trait Host: Send + Sync {
     /// This server's id.
@@ -88,6 +88,14 @@ pub trait Host: Send + Sync {
     fn has_joined(&self, id: ReplicaId) -> bool;
     /// The files of this server's flight recordings, the oldest first. Blocks.
     fn flights(&self) -> io::Result<Vec<PathBuf>>;
+    /// The wall clock, in µs since 1970. Pauses and time limits use tokio's clock.
+    fn wall_us(&self) -> u64;
+    /// A random number for what is no secret.
+    fn random(&self) -> u32;
+    /// How many computations can run at once; at least 1.
+    fn processors(&self) -> usize;
+    /// Runs a computation on another thread. It waits for nothing, so a simulation may run it in place.
+    fn compute(&self, work: Box<dyn FnOnce() + Send>);
     /// Passes a command on to the leader. Fills in the request's `hello`.
     async fn write_at(
         &self,
@@ -158,7 +166,8 @@ impl std::fmt::Display for SendError {
     }
 }
 
-/// The system's wall clock, in µs since 1970.
+/// The system's wall clock, in µs since 1970. The service uses it only for credentials, which must agree with TLS, and
+/// otherwise [`Host::wall_us`].
 pub fn wall_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_micros() as u64)

@@ -258,7 +258,7 @@ impl Daily {
 
     /// Sends a daily report until its recipient has it, or until newer ones have pushed it out.
     pub async fn send(&self, about: &str, revision: u64) -> Sent {
-        for pause in pauses() {
+        for pause in pauses(self.host.random()) {
             match self.attempt(about, revision).await {
                 Ok(sent) => return sent,
                 Err(error) => {

@@ -2,7 +2,7 @@
 //! the file's digest as its note, and the sweep deletes the file once the document has expired.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -18,6 +18,7 @@ use rebound_core::version::ROLLS;
 use rebound_ec2::inventory::Images;
 use rebound_proto::v1;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use crate::backend::{Account, Digest, FileError, FileStore, Name, NodeError, Survey};
 use crate::context::PROBE_ENVIRONMENT;

@@ -7,9 +7,9 @@ const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_sec
 /// Longest pause that a receiver can ask for with `Retry-After`.
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
-/// The pauses between attempts, without end. Each is up to a quarter longer by chance, so that reports that failed
+/// The pauses between attempts, without end. They are up to a quarter longer by `chance`, so that reports that failed
 /// together are not repeated together.
-pub fn pauses() -> impl Iterator<Item = Duration> {
+pub fn pauses(chance: u32) -> impl Iterator<Item = Duration> {
     let doubled = std::iter::successors(Some(PAUSES.0), |pause| Some((*pause * 2).min(PAUSES.1)));
-    doubled.map(|pause| pause.mul_f64(1.0 + rand::random::<f64>() / 4.0))
+    doubled.map(move |pause| pause.mul_f64(1.0 + f64::from(chance) / f64::from(u32::MAX) / 4.0))
 }

@@ -55,6 +55,7 @@ impl Service {
         backend.users.sign_on(backend.host.clone());
         let documents = DocumentStore::new(backend.node.clone(), backend.host.id());
         let webhooks = Webhooks {
+            host: backend.host.clone(),
             documents: documents.clone(),
             receivers: backend.receivers.clone(),
         };

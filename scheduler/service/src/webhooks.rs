@@ -16,7 +16,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::backend::{NodeError, Receivers, SendError, wall_us};
+use crate::backend::{Host, NodeError, Receivers, SendError};
 use crate::documents::DocumentStore;
 
 /// Name of the document that stores an environment's webhook.
@@ -56,13 +56,13 @@ struct OldKey {
 
 impl Webhook {
     /// The webhook that takes the place of `before`. If `key` is empty, the key stays, or a first one is made.
-    pub fn new(url: String, key: String, before: Option<Webhook>) -> Webhook {
+    pub fn new(url: String, key: String, before: Option<Webhook>, now_us: u64) -> Webhook {
         let (key, old_key) = match before {
             None if key.is_empty() => (new_key(), None),
             None => (key, None),
             Some(before) if key.is_empty() || key == before.key => (before.key, before.old_key),
             Some(before) => {
-                let until = now() + OLD_KEY_LASTS.as_secs();
+                let until = now_us / SECOND + OLD_KEY_LASTS.as_secs();
                 let old = OldKey {
                     key: before.key,
                     until,
@@ -121,11 +121,6 @@ fn sign(key: &[u8], head: &str, body: &[u8]) -> hmac::Tag {
     context.sign()
 }
 
-/// Seconds since 1970.
-fn now() -> u64 {
-    wall_us() / SECOND
-}
-
 /// The body of a call to a webhook.
 #[derive(Serialize)]
 pub struct Message<'a> {
@@ -167,6 +162,7 @@ impl Message<'_> {
 pub struct Webhooks {
     pub(crate) documents: DocumentStore,
     pub(crate) receivers: Arc<dyn Receivers>,
+    pub(crate) host: Arc<dyn Host>,
 }
 
 impl Webhooks {
@@ -242,7 +238,7 @@ impl Webhooks {
     /// Makes one signed call to a webhook.
     async fn call(&self, webhook: &Webhook, message: &Message<'_>) -> Result<String, SendError> {
         let body = message.body().map_err(|error| error.to_string())?;
-        let mut headers = webhook.signatures(&message.id(&body), now(), &body);
+        let mut headers = webhook.signatures(&message.id(&body), self.host.wall_us() / SECOND, &body);
         let delivery = format!("{}/{}/{}", message.environment, message.visit, message.revision);
         headers.push(("rebound-delivery", delivery.escape_default().to_string()));
         self.receivers.post(&webhook.url, headers, body).await
@@ -260,6 +256,7 @@ mod tests {
             "https://a.example:8443/T0/secret?code=1".into(),
             key.into(),
             before,
+            100 * SECOND,
         )
     }
 
@@ -299,7 +296,7 @@ mod tests {
     fn a_replaced_key_signs_too_for_a_day() {
         let (old, new) = (webhook(KEY, None), webhook("another key", None));
         let both = webhook("", Some(webhook("another key", Some(old.clone()))));
-        let (today, later) = (now(), now() + OLD_KEY_LASTS.as_secs());
+        let (today, later) = (100, 100 + OLD_KEY_LASTS.as_secs());
         let expected = [&new, &old].map(|one| standard_signature(one, today));
         assert_eq!(standard_signature(&both, today), expected.join(" "));
         assert_eq!(standard_signature(&both, later), standard_signature(&new, later));

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use rebound_core::state::Member;
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
-use rebound_service::backend::{ApiError, BackupHealth, Host};
+use rebound_service::backend::{ApiError, BackupHealth, Host, wall_us};
 use rebound_tls::Authority;
 
 use crate::config::Config;
@@ -106,6 +106,22 @@ impl Host for ThisServer {
     fn flights(&self) -> io::Result<Vec<PathBuf>> {
         let files = recording::files(&self.config.data_dir.join(recording::FOLDER))?;
         Ok(files.into_iter().map(|(path, _)| path).collect())
+    }
+
+    fn wall_us(&self) -> u64 {
+        wall_us()
+    }
+
+    fn random(&self) -> u32 {
+        rand::random()
+    }
+
+    fn processors(&self) -> usize {
+        std::thread::available_parallelism().map_or(1, usize::from)
+    }
+
+    fn compute(&self, work: Box<dyn FnOnce() + Send>) {
+        tokio::task::spawn_blocking(work);
     }
 
     async fn write_at(

@@ -8,7 +8,7 @@ use rebound_core::command::Sent;
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
 use rebound_core::write::DocumentSent;
-use rebound_service::backend::{NodeError, Receivers, SendError, wall_us};
+use rebound_service::backend::{Host, NodeError, Receivers, SendError};
 use rebound_service::daily::{DAILY, Daily};
 use rebound_service::documents::DocumentStore;
 use rebound_service::pauses::pauses;
@@ -51,6 +51,7 @@ pub struct Deliveries {
     pub documents: DocumentStore,
     pub webhooks: Webhooks,
     pub receivers: Arc<dyn Receivers>,
+    pub host: Arc<dyn Host>,
     pub daily: Daily,
     pub lanes: Lanes,
 }
@@ -89,7 +90,7 @@ impl Deliveries {
         } else {
             return;
         };
-        for pause in pauses() {
+        for pause in pauses(self.host.random()) {
             let outcome = DocumentSent {
                 environment: environment.clone(),
                 name: name.clone(),
@@ -115,7 +116,7 @@ impl Deliveries {
         } = delivery;
         let (lane, receiver) = (self.lanes.get(environment, to), to.as_str());
         let began = tokio::time::Instant::now();
-        for pause in pauses() {
+        for pause in pauses(self.host.random()) {
             let permit = lane.admit().await;
             match self.attempt(to, delivery).await {
                 Ok(Attempt::Needless) => return Sent::Delivered,
@@ -126,7 +127,7 @@ impl Deliveries {
                     return Sent::Delivered;
                 }
                 Ok(Attempt::Failed { error, is_last }) => {
-                    let is_news = lane.failed(&error);
+                    let is_news = lane.failed(&error, self.host.wall_us());
                     // A webhook's answer may quote its URL, which often is a password.
                     let why = match to {
                         Receiver::Webhook => error.why,
@@ -189,7 +190,7 @@ impl Deliveries {
                 self.webhooks.send(environment, webhook, &message).await?
             }
         };
-        let age = Duration::from_micros(wall_us().saturating_sub(found.document.at.0));
+        let age = Duration::from_micros(self.host.wall_us().saturating_sub(found.document.at.0));
         let is_last = age > GIVE_UP_AFTER;
         Ok(sent.map_or_else(|error| Attempt::Failed { error, is_last }, |()| Attempt::Accepted))
     }

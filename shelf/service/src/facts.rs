@@ -87,7 +87,7 @@ impl Facts {
         catalogues: &Catalogues,
         revisions: &Revisions,
     ) -> Facts {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let processors = scheduler.host.processors();
         Facts {
             files: scheduler.files.clone(),
             receivers: scheduler.receivers.clone(),

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rebound_core::query::GetRunOwner;
 use rebound_core::reply::CommandError;
@@ -19,6 +19,7 @@ use rebound_service::backend::{Consistency, Digest, FileError, FileStore, Name, 
 use rebound_service::documents::DocumentStore;
 use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, Service};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::catalogues::Catalogues;
 use crate::pictures::{Picture, Pictures, Source};

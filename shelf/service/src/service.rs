@@ -36,7 +36,7 @@ pub struct ShelfService {
 impl ShelfService {
     pub fn new(scheduler: Arc<Service>) -> ShelfService {
         let documents = &scheduler.documents;
-        let threads = Threads::new(std::thread::available_parallelism().map_or(1, usize::from));
+        let threads = Threads::new(scheduler.host.clone());
         let catalogues = Catalogues::new(documents, &threads);
         let revisions = Revisions::new(documents, &threads);
         let pictures = Pictures::new(documents, &catalogues);
@@ -44,6 +44,7 @@ impl ShelfService {
             documents: documents.clone(),
             webhooks: scheduler.webhooks.clone(),
             receivers: scheduler.receivers.clone(),
+            host: scheduler.host.clone(),
             daily: scheduler.daily.clone(),
             lanes: Default::default(),
         };

@@ -3,19 +3,21 @@
 use std::sync::Arc;
 
 use rebound_core::reply::RequestError;
-use tokio::sync::Semaphore;
+use rebound_service::backend::Host;
+use tokio::sync::{Semaphore, oneshot};
 
 /// Clones share the turns.
 #[derive(Clone)]
 pub struct Threads {
+    host: Arc<dyn Host>,
     /// One for each processor.
     turns: Arc<Semaphore>,
 }
 
 impl Threads {
-    pub fn new(processors: usize) -> Threads {
-        let turns = Arc::new(Semaphore::new(processors));
-        Threads { turns }
+    pub fn new(host: Arc<dyn Host>) -> Threads {
+        let turns = Arc::new(Semaphore::new(host.processors()));
+        Threads { host, turns }
     }
 
     /// Begins the work at once. It goes on if the caller leaves.
@@ -23,7 +25,8 @@ impl Threads {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, RequestError> {
-        let done = tokio::task::spawn_blocking(work);
+        let (send, done) = oneshot::channel();
+        self.host.compute(Box::new(move || drop(send.send(work()))));
         done.await.map_err(|_| RequestError::Unknown)
     }
 

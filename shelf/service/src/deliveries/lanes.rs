@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rebound_service::backend::{SendError, wall_us};
+use rebound_service::backend::SendError;
 use rebound_service::pauses::RETRY_AFTER_MAX;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -118,13 +118,13 @@ impl Lane {
     }
 
     /// Notes a failure. True if it is to be logged.
-    pub(super) fn failed(&self, error: &SendError) -> bool {
+    pub(super) fn failed(&self, error: &SendError, at_us: u64) -> bool {
         let (now, mut health) = (Instant::now(), lock(&self.health));
         let asked = now + error.retry_after.min(RETRY_AFTER_MAX);
         health.not_before = health.not_before.max(Some(asked));
         let before = health.last_error.replace(LastError {
             error: error.clone(),
-            at_us: wall_us(),
+            at_us,
             recovered: false,
         });
         let is_same = before.is_some_and(|last| !last.recovered && last.error.why == error.why);
@@ -161,7 +161,10 @@ mod tests {
             retry_after: Duration::MAX,
             ..SendError::from("429 Too Many Requests".to_owned())
         };
-        assert!(north.failed(&busy) && !north.failed(&busy), "it is logged once");
+        assert!(
+            north.failed(&busy, 1) && !north.failed(&busy, 1),
+            "it is logged once"
+        );
         assert!(north.asked_wait().is_some_and(|wait| wait <= RETRY_AFTER_MAX));
         assert!(!is_open("north", Receiver::Webhook) && is_open("south", Receiver::Webhook));
         north.reset();

@@ -87,7 +87,7 @@ pub(super) async fn set_webhook(
     if !url.is_empty() {
         service.receivers.check(&url).map_err(|why| invalid("url", why))?;
         let before = unless_damaged(webhooks.get(environment).await)?;
-        hook = Some(Webhook::new(url, key, before));
+        hook = Some(Webhook::new(url, key, before, service.host.wall_us()));
     }
     webhooks.set(&call.caller(), hook.as_ref()).await?;
     // Reports that wait are tried again at once.
@@ -152,7 +152,7 @@ mod tests {
             recovered: false,
         };
         let seen_by = |role| {
-            let webhook = Webhook::new(url.into(), String::new(), None);
+            let webhook = Webhook::new(url.into(), String::new(), None, 0);
             let reply = shown(&ada(role), Some(webhook), [Some(last.clone()), None]);
             [reply.url, reply.webhook_error.unwrap().message]
         };

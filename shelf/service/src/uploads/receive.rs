@@ -155,7 +155,7 @@ async fn strip_and_put(
     check_quota(&usage, content.len() as u64)?;
     let id = UploadId {
         at: usage.now,
-        nonce: rand::random(),
+        nonce: service.host.random(),
         bytes: content.len() as u32,
     };
     let name = Name::of_upload(call.environment(), UploadedFile { id, digest: digest.0 })?;
