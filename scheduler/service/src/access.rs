@@ -208,7 +208,7 @@ async fn add_token(
         uses,
         ec2,
     } = request;
-    call.refuse_session()?;
+    call.login().refuse_session()?;
     service.authority()?;
     let lasts = if lasts_us == 0 { SECRET_LASTS } else { lasts_us };
     let invitation = if ec2 {

@@ -1,7 +1,7 @@
 //! The table with which a module declares its calls.
 
-/// Declares a group of a service's calls. Each row has a call's name, its [`Rule`](crate::authz::Rule), and the module's
-/// private `async fn(&Service, &CallContext, Request) -> Result<Reply, ApiError>` that does the work.
+/// Declares a group of a service's calls. Each row has a call's name, its [`Rule`](crate::authz::Rule), and the
+/// module's private `async fn(&Service, &CallContext, Request) -> Result<Reply, ApiError>` that does the work.
 ///
 /// The group becomes a public type with a method for each call, which applies the rule first: a door writes
 /// `Jobs(&service).open(&call, request)`. The group's `RULES` let a door refuse a call before it reads the request.

@@ -116,27 +116,9 @@ impl CallContext {
         self.login
     }
 
-    /// Refuses a browser's session what could lead to a certificate, or to another's session.
-    pub(crate) fn refuse_session(&self) -> Result<(), ApiError> {
-        match self.login {
-            Login::Session { .. } => Err(ApiError::denied(
-                "a browser's session may not do this; use the command line",
-            )),
-            _ => Ok(()),
-        }
-    }
-
     /// Who calls.
     pub fn principal(&self) -> &Principal {
         &self.principal
-    }
-
-    /// The holder of the certificate with which the call was made.
-    pub(crate) fn certificate_holder(&self) -> Option<&Who> {
-        match &self.principal {
-            Principal::Holder(who) if matches!(self.login, Login::Certificate(_)) => Some(who),
-            _ => None,
-        }
     }
 
     /// The environment in which the call acts.
@@ -218,6 +200,18 @@ impl CallContext {
     /// Notes how fresh the answer is. Of several stale reads, the first is the oldest, and counts.
     pub(crate) fn set_freshness(&self, freshness: Freshness) {
         self.freshness.get_or_init(|| freshness);
+    }
+}
+
+impl Login {
+    /// Refuses a browser's session what could lead to a certificate, or to another's session.
+    pub(crate) fn refuse_session(self) -> Result<(), ApiError> {
+        match self {
+            Login::Session { .. } => Err(ApiError::denied(
+                "a browser's session may not do this; use the command line",
+            )),
+            _ => Ok(()),
+        }
     }
 }
 

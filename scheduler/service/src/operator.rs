@@ -126,7 +126,7 @@ async fn backup(
     call: &CallContext,
     _: v1::BackupRequest,
 ) -> Result<BackupFrames, ApiError> {
-    call.refuse_session()?;
+    call.login().refuse_session()?;
     let frames = backup::stream(service, call).await?;
     let what = format!(
         "Operator/Backup: a backup of all data, from server {}",

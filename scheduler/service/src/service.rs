@@ -83,8 +83,8 @@ impl Service {
         }
     }
 
-    /// Whenever this server leads, makes the daily reports, keeps a copy of the inventory each day, and warns of damaged
-    /// documents. `clock_rate` is the speed of the cluster's clock.
+    /// Whenever this server leads, makes the daily reports, keeps a copy of the inventory each day, and warns of
+    /// damaged documents. `clock_rate` is the speed of the cluster's clock.
     pub async fn lead(self: Arc<Self>, clock_rate: u64, leader: watch::Receiver<Option<ReplicaId>>) {
         let (daily, copies, documents) = (&self.daily, &self.inventories, &self.documents);
         let work = || join3(daily.lead(), copies.lead(clock_rate), documents.watch_damage());

@@ -11,7 +11,7 @@ use rebound_tls::{Name, Role, Who};
 
 use crate::backend::users::{hash, role_of, subject};
 use crate::backend::{SERVER_CERTIFICATE_LASTS, wall_us};
-use crate::context::CallContext;
+use crate::context::{CallContext, Login, Principal};
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
 
@@ -69,7 +69,7 @@ pub(super) async fn enrol(
         role,
     } = enrolled.ok_or_else(unnamed)?;
     // A renewal must not give the role that its user has got while the call was on its way.
-    if let (None, Some(Who::Client { role: old, .. })) = (hash, call.certificate_holder())
+    if let (None, Some(Who::Client { role: old, .. })) = (hash, certificate_holder(call))
         && role.map(role_of) != Some(*old)
     {
         return Err(ApiError::denied(
@@ -110,7 +110,7 @@ fn enrol_server(
 /// certificate, or an identity document that EC2 signed for its machine. A bearer token does not count: the certificate
 /// could still be renewed after the token has expired.
 fn proven(service: &Service, call: &CallContext, request: &v1::EnrolRequest) -> Result<Subject, ApiError> {
-    if let Some(subject) = call.certificate_holder().and_then(subject) {
+    if let Some(subject) = certificate_holder(call).and_then(subject) {
         return Ok(subject);
     }
     let (Some(identity), Some(identities)) = (&request.identity, &service.identities) else {
@@ -165,4 +165,12 @@ fn sign(
         reply.issuer_key = authority.key().secret_der().to_vec().into();
     }
     Ok(reply)
+}
+
+/// The holder of the certificate with which the call was made.
+fn certificate_holder(call: &CallContext) -> Option<&Who> {
+    match call.principal() {
+        Principal::Holder(who) if matches!(call.login(), Login::Certificate(_)) => Some(who),
+        _ => None,
+    }
 }
