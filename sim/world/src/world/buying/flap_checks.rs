@@ -302,6 +302,9 @@ impl World {
         // If the cluster's clock may jump, the cluster may misjudge how long a machine has run, so skip this part of
         // the check.
         let paid = ran * PAID.0 / PAID.1 >= BILLED_MIN || self.faults.of(FaultKind::Clock).is_some();
+        // A clock that lags also leaps when a restarted server takes the lead. The policy cannot tell that from an outage,
+        // so a minute of the cluster's clock since the worker joined counts too.
+        let paid = paid || unit.since.is_some_and(|joined| joined.0 + BILLED_MIN <= now.0);
         (idle < keep || !paid).then(|| {
             format!("M5: {machine} ran {ran} µs and is let go after {idle} idle ones; it is worth keeping for {keep}")
         })
