@@ -116,6 +116,8 @@ pub const BRANCHES: &[&str] = &[
     "bills told",
     "zones lost",
     "launches of spares",
+    "launches under a known quota",
+    "launches in a private region",
     "machines that shall rest",
     "spares stopped",
     "spares to start",

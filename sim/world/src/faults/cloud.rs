@@ -76,6 +76,10 @@ pub struct Cloud {
     pub join_within: u64,
     /// Prices older than this are ignored.
     pub stale_after: u64,
+    /// The vCPUs that other machines of the account leave of each quota; `None` if the servers cannot read quotas.
+    pub quota_left: Option<u32>,
+    /// Whether machines get no public address.
+    pub is_private: bool,
 }
 
 impl Cloud {
@@ -134,11 +138,19 @@ impl Cloud {
             } else {
                 900 * SECOND
             },
+            quota_left: own.chance(400_000).then(|| own.within(4, 24) as u32),
+            is_private: own.chance(300_000),
         };
         if drawn.spares.is_some() {
             // Allow photos little time. Otherwise the policy never needs to start its stopped spare machines.
             drawn.hurry = drawn.hurry.min(4 * SECOND);
             drawn.boot.1 = drawn.boot.1.min(30 * SECOND);
+            // Spares stop only if stopped ones are in time for the burst, and no schedule keeps them running.
+            if own.chance(700_000) {
+                drawn.spares = Some((own.within(1, 20) as u32, own.within(25, 30) * SECOND));
+                (drawn.floor, drawn.money) = (0, None);
+                drawn.caps.0 = drawn.caps.0.max(4);
+            }
         }
         Some(drawn)
     }
@@ -183,6 +195,14 @@ impl fmt::Display for Cloud {
             seconds(self.join_within),
             seconds(self.prices_every),
             seconds(self.stale_after),
-        )
+        )?;
+        if let Some(left) = self.quota_left {
+            write!(f, "; quotas are known, and leave {} vCPUs", left.min(quota))?;
+        }
+        f.write_str(if self.is_private {
+            "; the region is private"
+        } else {
+            ""
+        })
     }
 }

@@ -24,6 +24,7 @@ use crate::faults::cloud::{Cloud, SpendCaps};
 use crate::hosts::Clocks;
 use crate::net::FIRST_AGENT;
 
+mod account_checks;
 mod arrivals;
 mod checks;
 mod faults;

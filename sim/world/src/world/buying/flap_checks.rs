@@ -319,6 +319,7 @@ impl World {
     /// - buys in a closed pool before its wait is over, or asks it for several machines in the minute after (M6).
     pub(in crate::world) fn check_scale_plan(&mut self, now: Time, fleet: &Fleet, scale: &Scale) {
         self.check_cost_brakes(fleet, scale);
+        self.check_account(now, fleet, scale);
         let old = fleet.prices_are_old(now);
         let Some(buying) = &self.buying else { return };
         // Consider only pools that were already closed in the state from which the policy made this plan.

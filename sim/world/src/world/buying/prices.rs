@@ -1,5 +1,7 @@
 //! Prices that the servers receive: the true ones, or those of a faulty feed.
 
+use rebound_core::plan::quota::{QuotaId, VcpuQuota};
+
 use super::*;
 
 /// What is wrong with the feed of prices, or with the prices themselves.
@@ -64,6 +66,14 @@ impl Buying {
             heard: self.heard,
             ..Prices::default()
         };
+        if let Some(left) = self.drawn.quota_left {
+            let limit = self.drawn.behaviour.quota;
+            let quota = |id| VcpuQuota::new(id, limit, limit.saturating_sub(left));
+            market.quotas.extend(QuotaId::all(REGION).map(quota));
+        }
+        if self.drawn.is_private {
+            market.private_regions.push(REGION.into());
+        }
         let mut speeds = BTreeMap::new();
         for (at, zone) in ZONES.iter().enumerate() {
             for (instance_type, vcpus, on_demand) in TYPES {
