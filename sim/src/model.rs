@@ -45,8 +45,8 @@ pub struct JobState {
 
 /// The deadline rule of a job.
 enum DeadlineRule {
-    /// Each photo of the job is due this many µs after it arrives.
-    For(u64),
+    /// Each photo of the job is due this many µs after it arrives, or after the end of the sleep that holds the job.
+    For(u64, Option<Time>),
     /// All photos of the job are due at this time; `None`: the job has no deadline.
     To(Option<Time>),
 }
@@ -89,6 +89,8 @@ pub struct Model {
     /// Limits of individual environments; 0 means that the cluster's setting applies.
     own: BTreeMap<String, Quota>,
     lasts: BTreeMap<JobId, DeadlineRule>,
+    /// Until when the new photos of each environment wait for the end of a sleep.
+    holds: BTreeMap<String, Option<Time>>,
     /// Groups of photos that were submitted together, when a job was opened or appended to. The key is the job and the
     /// group's first task; the value is the number of photos and their deadline.
     appends: BTreeMap<(JobId, u64), (u64, Option<Time>)>,
@@ -149,9 +151,12 @@ impl Model {
             {
                 self.closed.insert(*job);
             }
-            Command::Cancel { job } if !self.is_over(*job) => {
-                self.cancelled.insert(*job);
-                self.held.retain(|(held, _), _| held != job);
+            Command::Cancel { job } => self.cancel(*job),
+            Command::Sleep(change) => {
+                for (name, sleep) in &change.environments {
+                    let until = sleep.filter(|one| one.holds).map(|one| one.until);
+                    self.holds.insert(name.clone(), until);
+                }
             }
             Command::Overdue { appends } => {
                 for (job, first) in appends {
@@ -192,6 +197,14 @@ impl Model {
         }
     }
 
+    /// Cancels a job, unless it has ended.
+    pub fn cancel(&mut self, job: JobId) {
+        if !self.is_over(job) {
+            self.cancelled.insert(job);
+            self.held.retain(|(held, _), _| *held != job);
+        }
+    }
+
     fn open(&mut self, job: JobId, entry: &Entry, open: &Open) {
         let key = (entry.by.environment.clone(), open.key.clone());
         let known = |(_, at): &(JobId, Time)| self.clock.now.0 < at.0 + self.settings.key_for;
@@ -213,9 +226,10 @@ impl Model {
         self.grow(job, photos, bytes);
         let close_at = Time(self.clock.now.0 + self.settings.open_for);
         self.close_at.insert(job, close_at);
+        let hold = self.holds.get(environment).copied().flatten();
         let lasts = match open.deadline {
-            Deadline::In(us) if !open.close => DeadlineRule::For(us),
-            other => DeadlineRule::To(other.instant(self.clock.now)),
+            Deadline::In(us) if !open.close => DeadlineRule::For(us, hold),
+            other => DeadlineRule::To(other.after_hold(self.clock.now, hold)),
         };
         self.lasts.insert(job, lasts);
         if open.spec.drop_late {
@@ -311,7 +325,9 @@ impl Model {
 
     fn on_photos(&mut self, job: JobId, first: u64, count: u64) {
         let due = match self.lasts.get(&job) {
-            Some(DeadlineRule::For(us)) => Some(Time(self.clock.now.0 + us)),
+            Some(DeadlineRule::For(us, hold)) => {
+                Some(Time(self.clock.now.max(hold.unwrap_or_default()).0 + us))
+            }
             Some(DeadlineRule::To(at)) => *at,
             None => None,
         };

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use rebound_core::command::{Command, Entry};
 use rebound_core::limits::WORKER_KNOWN_FOR;
 use rebound_core::state::State;
-use rebound_core::state::access::{Purpose, Role, Subject};
-use rebound_core::types::{EntryId, Time};
+use rebound_core::state::access::{Purpose, Revocation, Role, SigningKey, Subject};
+use rebound_core::types::{Caller, EntryId, Time};
 use rebound_core::version::WEB;
 
 /// What is known of a user or worker. First, the user's role (`None` for a worker). Second, the lowest valid serial
-/// number of a certificate, which is the id of a log entry (`None` for a revoked user). Third, when the user got the
-/// role, or when the worker's last certificate was ordered.
+/// number of a certificate, which is the id of a log entry (`None` after a revocation). Third, when the user got the
+/// role, or when the worker got its last certificate or was revoked.
 type Holder = (Option<Role>, Option<EntryId>, Time);
 
 /// What a secret is for, when it expires, and how many times it can still be redeemed.
@@ -26,6 +26,7 @@ pub(super) struct Access {
     secrets: BTreeMap<[u8; 32], Secret>,
     /// When each secret was made.
     made: BTreeMap<[u8; 32], Time>,
+    signing_key: Option<SigningKey>,
 }
 
 /// Whether a secret can be used at the time `now`.
@@ -34,16 +35,20 @@ fn is_usable((purpose, expires, left): &Secret, now: Time) -> bool {
 }
 
 /// Whether the cluster's state must still contain this user or worker. Users never expire. A worker expires
-/// `WORKER_KNOWN_FOR` after its last certificate was ordered.
-fn is_known((role, _, at): &Holder, now: Time) -> bool {
-    role.is_some() || at.0 + WORKER_KNOWN_FOR > now.0
+/// `WORKER_KNOWN_FOR` after its last certificate was ordered, unless it is revoked.
+fn is_known((role, since, at): &Holder, now: Time) -> bool {
+    role.is_some() || since.is_none() || at.0 + WORKER_KNOWN_FOR > now.0
 }
 
 impl Access {
     /// Applies the log entry with this id, at the time `now`.
     pub(super) fn apply(&mut self, id: EntryId, now: Time, version: u16, entry: &Entry) {
         self.now = now;
-        match &entry.command {
+        let command = match &entry.command {
+            Command::Delegated { command } if self.may_delegate(&entry.by, command) => &**command,
+            other => other,
+        };
+        match command {
             Command::UserSet {
                 environment,
                 name,
@@ -59,8 +64,8 @@ impl Access {
                 let user = Subject::user(environment, name);
                 if let Some((_, since, _)) = self.holders.get_mut(&user) {
                     *since = None;
+                    self.secrets.retain(|_, one| one.0.subject() != Some(&user));
                 }
-                self.secrets.retain(|_, one| one.0.subject() != Some(&user));
             }
             Command::SecretAdd {
                 hash,
@@ -70,7 +75,14 @@ impl Access {
                 ..
             } => {
                 let other = self.usable(hash).is_some_and(|one| one.0 != *purpose);
-                if !other && purpose.subject().is_none_or(|user| self.is_valid(user)) {
+                let fits = match purpose {
+                    Purpose::Link(link) => {
+                        let holder = self.holders.get(&link.user);
+                        holder.is_none_or(|(role, since, _)| *role == Some(link.role) && since.is_some())
+                    }
+                    _ => purpose.subject().is_none_or(|user| self.is_valid(user)),
+                };
+                if !other && fits {
                     let kept = (purpose.clone(), Time(self.now.0 + lasts), *uses);
                     self.secrets.insert(*hash, kept);
                     self.made.insert(*hash, now);
@@ -78,7 +90,48 @@ impl Access {
             }
             Command::Enrol { hash: Some(hash), .. } if version >= WEB && self.has_ended(hash) => {}
             Command::Enrol { hash, subject, .. } => self.enrol(id, hash.as_ref(), subject.as_ref()),
+            Command::SignIn { hash }
+                if matches!(self.usable(hash), Some((Purpose::Link(_), ..))) && !self.has_ended(hash) =>
+            {
+                self.secrets.remove(hash);
+            }
+            Command::SetSigningKey { key } => self.signing_key = self.signing_key.or(Some(*key)),
+            Command::Revoke {
+                what: Revocation::Secret(hash),
+            } => {
+                self.secrets.remove(hash);
+            }
+            Command::Revoke {
+                what: Revocation::Worker(machine),
+            } => {
+                let machine = machine.clone();
+                if let Some(holder) = self.holders.get_mut(&Subject::Worker { machine }) {
+                    *holder = (None, None, now);
+                }
+            }
             _ => {}
+        }
+    }
+
+    /// Whether a caller who is no admin may make this change.
+    fn may_delegate(&self, by: &Caller, command: &Command) -> bool {
+        let is_wide = |role: Option<Role>| matches!(role, Some(Role::Admin | Role::Monitor));
+        let manages = |user: &Subject| {
+            user.is_in(&by.environment) && !is_wide(self.holders.get(user).and_then(|one| one.0))
+        };
+        match command {
+            Command::UserSet {
+                environment,
+                name,
+                role,
+            } => !is_wide(Some(*role)) && manages(&Subject::user(environment, name)),
+            Command::UserRevoke { environment, name } => manages(&Subject::user(environment, name)),
+            Command::SecretAdd {
+                purpose: Purpose::Link(link),
+                ..
+            } if link.user == Subject::user(&by.environment, &by.actor) => true,
+            Command::SecretAdd { purpose, .. } => purpose.subject().is_some_and(manages),
+            _ => false,
         }
     }
 
@@ -111,6 +164,8 @@ impl Access {
         if is_worker(&&subject) {
             let known = self.holders.get(&subject).filter(|one| is_known(one, self.now));
             let since = match known {
+                // A revoked worker needs a secret that is newer than its revocation.
+                Some((_, None, revoked)) if hash.is_none_or(|hash| self.made[hash] <= *revoked) => return,
                 // A renewal leaves the lowest valid serial number as it is, so that the earlier certificate stays valid
                 // until it expires.
                 Some((_, since, _)) if hash.is_none() => *since,
@@ -126,6 +181,9 @@ impl Access {
     /// Compares the users, workers and secrets in `state` with those that this model derived from the log. Returns an
     /// error message if they differ.
     pub(super) fn differs(&self, state: &State) -> Option<String> {
+        if state.meta().signing_key != self.signing_key {
+            return Some("the signing key is not the first one in the log".to_owned());
+        }
         let (access, now) = (state.access(), state.now());
         let holders = access.holders().map(|(subject, one)| {
             let since = (!one.revoked).then_some(one.since);
