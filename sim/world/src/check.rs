@@ -29,6 +29,10 @@ pub mod fresh;
 pub mod leases;
 pub mod quorums;
 pub mod records;
+pub mod replay;
+pub mod rolls;
+pub mod sleep;
+pub mod uploads;
 pub mod versions;
 
 use fresh::FreshnessCheck;

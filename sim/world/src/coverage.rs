@@ -1,6 +1,7 @@
-//! What a run of many seeds must contain: each kind of fault, each crash point, and each rare branch worth testing. A
-//! run that misses one of them has tested too little.
+//! What a run of many seeds must contain: each kind of fault, each crash point, each command, and each rare branch
+//! worth testing. A run that misses one of them has tested too little.
 
+use crate::commands::COUNTERS;
 use crate::crash_points::CrashPoint;
 use crate::faults::FaultKind;
 use crate::world::Counters;
@@ -194,13 +195,19 @@ pub const BRANCHES: &[&str] = &[
     "visits seen closed",
     "visits seen timed out",
     "visits seen with a namesake",
+    "uploads added",
+    "uploads repeated",
+    "uploads expired",
+    "jobs held by a sleep",
 ];
 
 /// The counters of everything that must happen in a run of many seeds.
 pub fn must_happen() -> impl Iterator<Item = &'static str> {
     let kinds = FaultKind::ALL.into_iter().map(|(kind, ..)| kind.name());
     let points = CrashPoint::ALL.into_iter().map(|(_, words)| words);
-    kinds.chain(points).chain(BRANCHES.iter().copied())
+    kinds
+        .chain(points)
+        .chain(BRANCHES.iter().chain(COUNTERS).copied())
 }
 
 /// What must happen in a run of many seeds but did not.

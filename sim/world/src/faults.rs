@@ -15,6 +15,7 @@ use crate::net::Conditions;
 
 pub mod cloud;
 pub mod extremes;
+pub mod features;
 pub mod kind;
 pub mod load;
 pub mod tenants;
@@ -22,6 +23,7 @@ pub mod visits;
 
 use cloud::Cloud;
 use extremes::Extremes;
+use features::Features;
 pub use kind::{FaultKind, Strength};
 use load::Load;
 use visits::Visits;
@@ -63,6 +65,8 @@ pub struct Faults {
     pub cloud: Option<Cloud>,
     /// The visits that a queue for photos announces; `None` if the simulation has no queue.
     pub visits: Option<Visits>,
+    /// Which of uploads, rolls and working hours the simulation uses.
+    pub features: Features,
 }
 
 impl Faults {
@@ -122,7 +126,9 @@ impl Faults {
         let extremes = kinds
             .contains_key(&FaultKind::Limits)
             .then(|| Extremes::draw(&mut rng.branch("extremes")));
+        let has_spares = cloud.as_ref().is_some_and(|cloud| cloud.spares.is_some());
         Faults {
+            features: Features::draw(&mut rng.branch("features"), &load.tenants, has_spares),
             load,
             kinds,
             extremes,
@@ -211,7 +217,7 @@ impl fmt::Display for Faults {
         if let Some(visits) = &self.visits {
             write!(f, "\n  {:<12} {visits}", "queue")?;
         }
-        Ok(())
+        write!(f, "\n  {:<12} {:?}", "uses", self.features)
     }
 }
 

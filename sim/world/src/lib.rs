@@ -7,6 +7,7 @@
 pub mod agents;
 pub mod check;
 pub mod clients;
+pub mod commands;
 pub mod coverage;
 pub mod crash_points;
 pub mod disk;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use rebound_core::replica::{Config, Election};
 use rebound_core::state::Founder;
+use rebound_core::state::uploads::UploadedFile;
 use rebound_core::types::*;
 use rebound_proto::v1;
 use rebound_sim::model::PLAIN;
@@ -33,6 +34,7 @@ mod billing;
 mod break_hosts;
 mod break_links;
 pub(crate) mod buying;
+mod chores;
 mod clients;
 mod coverage;
 mod event;
@@ -45,12 +47,15 @@ mod members;
 mod persist;
 mod readers;
 mod reports;
+mod rolls;
 mod serve;
+mod sign_in;
 mod snapshots;
 mod storm;
 mod streams;
 mod tenants;
 mod transfer;
+mod uploads;
 mod versions;
 mod visits;
 
@@ -125,6 +130,10 @@ pub struct World {
     /// A random generator for each kind of fault, so that switching one kind off does not change how the others strike.
     fault_rng: BTreeMap<FaultKind, Rng>,
     client_rng: Rng,
+    /// Draws sign-ins, uploads, rolls and the operator's chores.
+    command_rng: Rng,
+    /// The files that reps have stored.
+    files: Vec<UploadedFile>,
     /// How many calls of replicas have reported events since the last full check of the replicated state.
     unchecked: u64,
     buying: Option<buying::Buying>,
@@ -227,6 +236,8 @@ impl World {
             sync_rng: root.branch("sync"),
             fault_rng: FaultKind::ALL.map(dice).into_iter().collect(),
             client_rng: root.branch("people"),
+            command_rng: root.branch("commands"),
+            files: Vec::new(),
             unchecked: 0,
             buying: faults
                 .cloud

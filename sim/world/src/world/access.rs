@@ -12,11 +12,11 @@ use super::World;
 const CHANGES_PPM: u64 = 600_000;
 /// How many different names there are for users in each environment, for machines and for secrets. The number is small,
 /// so that requests often concern the same user, machine or secret.
-const NAMES: u64 = 2;
+pub(super) const NAMES: u64 = 2;
 /// Environments with users.
-const ENVIRONMENTS: [&str; 2] = ["default", "night"];
+pub(super) const ENVIRONMENTS: [&str; 2] = ["default", "night"];
 /// Shortest and longest time for which a secret is valid, in µs.
-const LASTS: (u64, u64) = (2 * SECOND, 60 * SECOND);
+pub(super) const LASTS: (u64, u64) = (2 * SECOND, 60 * SECOND);
 
 impl World {
     /// Now and then, somebody asks for a random change of users or secrets, or for a certificate. Many requests do not

@@ -124,7 +124,7 @@ impl World {
     }
 
     /// Restores the backup and checks it. Returns how many results of the old cluster were refused, or what is wrong.
-    fn restore(&self, image: &Image) -> Result<u64, String> {
+    fn restore(&mut self, image: &Image) -> Result<u64, String> {
         let state = image.load_state().map_err(|why| why.to_string())?;
         let (index, term) = (state.applied(), state.meta().applied_term);
         let mut kept = Digest::default();
@@ -142,7 +142,10 @@ impl World {
         let cluster = ClusterId("restored".into());
         let founders = vec![Founder::named(ReplicaId(1))];
         let mut restored = Restored { state, term };
-        restored.apply("restore", Command::Restore { cluster, founders })?;
+        let command = Command::Restore { cluster, founders };
+        let counter = crate::commands::counter(&command);
+        restored.apply("restore", command)?;
+        self.count(counter);
         let mut refused = 0;
         for (key, run) in &runs {
             let counted = restored.reports(*key, run)?;

@@ -13,6 +13,7 @@ use rebound_core::replica::{Input, Request};
 use rebound_core::state::EndReason;
 use rebound_core::state::State;
 use rebound_core::types::*;
+use rebound_core::version::SLEEP;
 use rebound_sim::cloud::{CloudFault, MISMATCH, SimCloud};
 use rebound_sim::rng::Rng;
 
@@ -21,6 +22,7 @@ use crate::agents::Agent;
 use crate::crash_points::CrashPoint;
 use crate::faults::FaultKind;
 use crate::faults::cloud::{Cloud, SpendCaps};
+use crate::faults::features::Night;
 use crate::hosts::Clocks;
 use crate::net::FIRST_AGENT;
 
@@ -256,6 +258,13 @@ impl Buying {
     }
 }
 
+/// True if the cluster has this policy, with whatever generation of workers.
+fn is_in_force(state: &State, policy: &BuyingPolicy) -> bool {
+    let mut present = state.control.get().policy;
+    present.template = policy.template;
+    present == *policy
+}
+
 fn pool(zone: &str, instance_type: &str, market: Market) -> Pool {
     Pool {
         region: REGION.into(),
@@ -266,7 +275,7 @@ fn pool(zone: &str, instance_type: &str, market: Market) -> Pool {
 }
 
 /// All pools of this cloud.
-fn pools() -> impl Iterator<Item = Pool> {
+pub(super) fn pools() -> impl Iterator<Item = Pool> {
     let types = |zone| TYPES.map(|(instance_type, ..)| (zone, instance_type));
     let both = |(zone, instance_type)| {
         [Market::Spot, Market::OnDemand].map(|market| pool(zone, instance_type, market))
@@ -306,11 +315,19 @@ impl World {
     /// launches.
     pub(super) fn set_policy(&mut self) {
         let (calm, now) = (self.calm, self.now);
-        let Some(wanted) = self.buying.as_ref().map(|buying| buying.policy(calm, now)) else {
-            return;
+        let night = self.faults.features.night;
+        let mut wanted = match &self.buying {
+            Some(buying) => buying.policy(calm, now),
+            None if night.is_some() => BuyingPolicy::default(),
+            None => return,
         };
-        let in_force = self.newest_state().map(|state| state.control.get().policy);
-        if in_force.is_some_and(|policy| policy != wanted) {
+        if !calm && self.newest_state().is_some_and(|state| state.version() >= SLEEP) {
+            wanted.environments.extend(night.map(Night::rule));
+        }
+        if self
+            .newest_state()
+            .is_some_and(|state| !is_in_force(state, &wanted))
+        {
             let command = Command::SetPolicy {
                 policy: Box::new(wanted),
                 check: None,

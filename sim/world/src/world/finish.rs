@@ -15,6 +15,7 @@ use rebound_sim::model::Model;
 use super::{Counters, SimEvent, World};
 use crate::agents::answer;
 use crate::check::records;
+use crate::check::replay::Replay;
 use crate::check::versions::Versions;
 use crate::faults::FaultKind;
 
@@ -75,7 +76,7 @@ impl World {
             .sum();
         let photos: u64 = self.clients.iter().map(|client| client.photos).sum();
         let announced = self.intake.as_ref().map_or(0, |intake| intake.photos());
-        let photos = photos + announced;
+        let photos = photos + announced + self.files.len() as u64;
         let slots = self.faults.load.agents * u64::from(self.faults.load.slots);
         // A limit caps the number of photos that are assigned at once. In the worst case, a few workers hold all these
         // photos: up to `credit` for each slot. The other slots then have no work.
@@ -305,9 +306,9 @@ impl World {
 
     /// Checks invariant J2: the model, a second implementation of the state machine, replays the committed log and must
     /// allow exactly the outcomes that the servers recorded. Also checks acknowledged photos (C1), majorities (C4),
-    /// answers (C5), counts (J6), versions (O1) and certificates (T2).
+    /// answers (C5), counts (J6), versions (O1), certificates (T2) and all that [`Replay`] checks.
     fn check_model(&mut self) {
-        let mut model = Model::default();
+        let (mut replay, night) = (Replay::default(), self.faults.features.night);
         let mut log = Versions::default();
         let entries = std::mem::take(&mut self.checks.entries);
         // A removed server may hold entries of its own that were never committed, so only present servers are compared.
@@ -330,16 +331,18 @@ impl World {
                     .push(format!("C1: entry {} is on no disk", at + 1));
                 return;
             }
-            let (_, _, data) = parse_log_entry(bytes).expect("readable");
-            if let Some(entry) = decode_entry(&data).expect("readable") {
-                if let Err(why) = log.check(&entry) {
-                    self.checks.violated(format!("O1: entry {index}: {why}"));
-                }
-                model.apply(*index, &entry);
+            let (_, term, data) = parse_log_entry(bytes).expect("readable");
+            let entry = decode_entry(&data).expect("readable");
+            if let Some(Err(why)) = entry.as_ref().map(|entry| log.check(entry)) {
+                return self.checks.violated(format!("O1: entry {index}: {why}"));
             }
-            self.check_counts(*index, &model);
-            self.check_answers(*index, &model);
+            if let Err(why) = replay.apply((*index, term), entry.as_ref(), night, &mut self.counters) {
+                return self.checks.violated(format!("{why} (entry {index})"));
+            }
+            self.check_counts(*index, &replay.model);
+            self.check_answers(*index, &replay.model);
         }
+        let model = replay.model;
         if let Some(wrong) = self.newest_state().and_then(|state| model.access_mismatch(state)) {
             self.checks.violated(format!("T2: {wrong}"));
         }

@@ -10,6 +10,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::State;
 use rebound_core::state::{Founder, Member, Role};
 use rebound_core::types::*;
+use rebound_sim::rng::Rng;
 
 use super::backup::Backup;
 use super::reports::Uploads;
@@ -116,6 +117,13 @@ impl World {
         match self.operator.change {
             Some(_) => self.request_member_change(),
             None => self.finalize(),
+        }
+        if !self.calm {
+            let mut rng = Rng::new(self.command_rng.any());
+            self.upload(&mut rng);
+            self.record_roll(&mut rng);
+            self.use_links(&mut rng);
+            self.do_chore(&mut rng);
         }
         self.schedule_after(POLL_INTERVAL, SimEvent::Operate);
     }

@@ -48,6 +48,8 @@ pub(crate) enum Requester {
     },
     /// The part of the server that makes reports.
     Reporter,
+    /// A rep of this environment, who uploads photos.
+    Rep(&'static str),
     /// A caller from another environment, who asks about this client's job.
     OtherTenant {
         client: usize,
@@ -395,7 +397,10 @@ impl World {
             .range(of_server)
             .filter(|((_, other), _)| *other != ask);
         let asked = others.any(|(_, requester)| {
-            matches!(requester, Requester::Client { .. } | Requester::Announced { .. })
+            matches!(
+                requester,
+                Requester::Client { .. } | Requester::Announced { .. } | Requester::Rep(_)
+            )
         });
         let host = self.server(server);
         if host.replica.is_some() && !asked && host.waited + host.backlog() == 0 {
@@ -453,7 +458,7 @@ impl World {
             Some(Requester::Announced { ask }) => self.visit_answered(server, ask, *answer),
             Some(Requester::Transfer) => self.transfer_answered(server, &answer),
             Some(Requester::Operator) => self.on_operator_reply(&answer),
-            Some(Requester::Reporter) | None => {}
+            Some(Requester::Reporter | Requester::Rep(_)) | None => {}
         }
     }
 }

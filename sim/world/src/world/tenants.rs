@@ -37,6 +37,7 @@ impl World {
             | Requester::Call { client, .. }
             | Requester::ExtraRead { client, .. } => self.tenant_of(client),
             Requester::OtherTenant { client } => self.another_than(client),
+            Requester::Rep(environment) => environment,
             _ => "default",
         }
     }

@@ -178,7 +178,7 @@ const KEPT_MORE: u64 = 60 * SECOND;
 fn idle(state: &State, policy: &BuyingPolicy) -> BTreeMap<InstanceId, u64> {
     let control = state.control.get();
     let waits = state.jobs.unended_specs().next().is_some();
-    if waits || control.frozen.is_some() || control.policy != *policy {
+    if waits || control.frozen.is_some() || !is_in_force(state, policy) {
         return BTreeMap::new();
     }
     let idle = state.machines.live().filter(|(_, one)| {

@@ -76,7 +76,12 @@ fn signal(fact: &Fact) -> Signal {
         Fact::Launched { because, .. }
             if matches!(
                 because.ahead,
-                Some(AheadReason::Schedule { .. } | AheadReason::Burst { .. } | AheadReason::Visit)
+                Some(
+                    AheadReason::Schedule { .. }
+                        | AheadReason::Burst { .. }
+                        | AheadReason::Visit
+                        | AheadReason::Canary
+                )
             ) =>
         {
             Signal::Asks
@@ -89,6 +94,11 @@ fn signal(fact: &Fact) -> Signal {
         {
             Signal::Replaces
         }
+        // A machine of another generation goes although it may be needed.
+        Fact::MachineLetGo {
+            why: EndReason::Outdated,
+            ..
+        } => Signal::Asks,
         Fact::Launched { .. } | Fact::SpareStarting { .. } => Signal::Goes(true),
         Fact::MachineLetGo {
             why: EndReason::Idle | EndReason::Spare,
@@ -245,7 +255,9 @@ impl World {
     fn wrong_closure(&mut self, event: &Event) -> Option<String> {
         let closed = &mut self.buying.as_mut()?.flap_checks.closed;
         match &event.fact {
-            Fact::MachineKnown { pool, .. } => drop(closed.remove(pool)),
+            Fact::MachineKnown { pool, .. } | Fact::PoolBanned { pool, banned: false } => {
+                drop(closed.remove(pool))
+            }
             Fact::PoolClosed {
                 pool,
                 lack,
