@@ -10,6 +10,7 @@ MAKEFLAGS += --no-print-directory
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
 SEEDS ?= 100
+FIRST := $(or $(FIRST),$(strip $(shell od -An -N4 -tu4 /dev/urandom)))
 SAMPLE ?= 300
 PARTS ?= 1
 PART ?= 1
@@ -237,9 +238,9 @@ deny: rust ## Dependencies: licences, sources, doubles, each exception with its 
 	@cargo deny --locked check bans licenses sources
 
 .PHONY: fuzz
-fuzz: quick ## The whole system in simulation, SEEDS=100 seeds of faults; a few seconds a seed
-	@echo "fuzz: $(SEEDS) seeds of the simulated cluster. A few seconds each."
-	@$(ENV) $(REBOUND) sim fuzz --seeds $(SEEDS)
+fuzz: quick ## The whole system in simulation, SEEDS=100 fresh seeds of faults, or from FIRST on; a few seconds a seed
+	@echo "fuzz: $(SEEDS) seeds from $(FIRST) on, a few seconds each. Repeat them with: make fuzz FIRST=$(FIRST) SEEDS=$(SEEDS)"
+	@$(ENV) $(REBOUND) sim fuzz --first $(FIRST) --seeds $(SEEDS)
 
 .PHONY: planted
 planted: setup ## Builds with bugs on purpose, each of which the simulator or tests must find; 15 to 30 minutes
