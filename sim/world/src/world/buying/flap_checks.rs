@@ -256,7 +256,7 @@ impl World {
         let closed = &mut self.buying.as_mut()?.flap_checks.closed;
         match &event.fact {
             Fact::MachineKnown { pool, .. } | Fact::PoolBanned { pool, banned: false } => {
-                drop(closed.remove(pool))
+                closed.remove(pool);
             }
             Fact::PoolClosed {
                 pool,
