@@ -37,7 +37,7 @@ use crate::state::State;
 use crate::state::fleet::machines::EndReason;
 use crate::state::work::jobs::Job;
 use crate::state::work::workers::SessionState;
-use crate::types::{EnvId, JobId, Mono, Now, ReplicaId, SpecId, Term, Time, WorkerId};
+use crate::types::{EnvId, Index, JobId, Mono, Now, ReplicaId, SpecId, Term, Time, WorkerId};
 use crate::version::{Build, IDS};
 
 use admission::Admission;
@@ -190,7 +190,9 @@ pub struct Leader {
     /// The cluster's clock when this leader last proposed an entry only to record the time.
     pub clock_written: Time,
     /// The minute since 1970 in which this leader last looked who must sleep, and the index of the policy then.
-    pub(crate) sleep_checked: (u64, crate::types::Index),
+    pub(crate) sleep_checked: (u64, Index),
+    /// The index of the last `Sleep` that this leader has proposed.
+    pub(crate) sleep_proposed: Index,
     /// True while an `Expire` is proposed and not applied yet.
     pub expiring: bool,
     /// True while an `Overdue` is proposed and not applied yet.
@@ -275,6 +277,7 @@ impl Leader {
             closing: BTreeSet::new(),
             clock_written: Time(0),
             sleep_checked: (0, 0),
+            sleep_proposed: 0,
             expiring: false,
             counting_late: false,
             beginning: false,

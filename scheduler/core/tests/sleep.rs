@@ -11,6 +11,7 @@ use rebound_core::version::{SLEEP, WEB};
 use crate::clock::{behind, switch_off};
 use crate::expected::{decide, open, roomy, run_at, seen};
 use crate::harness::{MINUTE, PRICE, Run};
+use crate::limits::{ask, job, seat};
 use crate::stage::Stage;
 
 /// A run begins at 16:00 UTC, an hour before the evening.
@@ -244,6 +245,34 @@ fn a_cluster_that_sleeps_knows_the_time_after_up_to_fourteen_days() {
         switch_off(&mut stage, days * 86_400, &[]);
         assert_eq!(behind(&stage) < 10, is_right, "after {days} days");
     }
+}
+
+#[test]
+fn a_photo_that_follows_a_sleep_in_the_log_waits_although_the_sleep_was_not_applied_yet() {
+    // The stage begins at midnight, and the cluster closes a minute later.
+    let mut stage = Stage::new(3, |config| {
+        config.build.versions.newest = SLEEP;
+        config.hours = Some(Hours {
+            sleep: format!("{} 0 * * *", 1 + CLOSE_AHEAD / MINUTE),
+            ..hours()
+        });
+    });
+    assert!(stage.elect());
+    stage.advance(MINUTE - SECOND / 5 - stage.now);
+    let leader = stage.leader().unwrap();
+    seat(&mut stage, leader, 4);
+    ask(&mut stage, job(|_| {})).unwrap();
+
+    stage.held = true;
+    stage.advance(SECOND / 2);
+    stage.ask(leader, "", "default", 0, job(|_| {}));
+    stage.settle();
+    assert!(!stage.replica(leader).unwrap().state().is_closing());
+    stage.held = false;
+    stage.settle();
+
+    let photos = &stage.replica(leader).unwrap().state().environments;
+    assert_eq!((photos.assigned(), photos.waiting()), (1, 1));
 }
 
 #[test]

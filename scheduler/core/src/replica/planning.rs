@@ -30,6 +30,8 @@ impl Replica {
             .map(Box::new);
         let mut coming = std::mem::take(&mut leader.coming);
         coming.retain(|one| one.job.0 > state.last_id() && state.jobs.nothing_queued());
+        // A sleep that is ahead of a job in the log may hold it, and `apply` would not drop its assignment.
+        coming.retain(|one| leader.sleep_proposed <= state.applied() && state.holds_until(one.env).is_none());
         let places = std::mem::take(&mut leader.plan_wanted)
             && !(coming.is_empty() && state.jobs.nothing_queued() && !leader.look_back);
         if !places && fleet.is_none() {
@@ -98,8 +100,11 @@ impl Replica {
 
     /// Notes a proposed job, so that the next entry can already assign its first photos. Both entries can then be
     /// written and replicated together, which saves one commit on an idle cluster. The job's id is that of its entry.
-    /// `apply` drops the assignment if the job does not appear as expected.
+    /// `apply` drops the assignment if the job does not appear as expected. Also notes a proposed sleep.
     pub(super) fn track_proposed_job(&mut self, index: Index, entry: &Entry) {
+        if let (Command::Sleep(_), Some(leader)) = (&entry.command, &mut self.leader) {
+            leader.sleep_proposed = index;
+        }
         let (state, Command::Open(open)) = (&self.state, &entry.command) else {
             return;
         };
@@ -114,7 +119,7 @@ impl Replica {
         if let Some(spec) = state
             .specs
             .find(env, &open.spec)
-            .filter(|_| !repeated && !open.photos.is_empty() && state.holds_until(env).is_none())
+            .filter(|_| !repeated && !open.photos.is_empty())
         {
             let (job, count) = (JobId(state.id_of(index, entry.at)), open.photos.len());
             leader.coming.push(Demand {
