@@ -5,7 +5,7 @@
 
 use crate::command::Command;
 use crate::event::Fact;
-use crate::limits::{EXPIRE_JOBS_MAX, EXPIRE_KEYS_MAX};
+use crate::limits::{EXPIRE_JOBS_MAX, EXPIRE_KEYS_MAX, UPLOAD_ADD_WITHIN};
 use crate::records::key::kept_range;
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
@@ -28,7 +28,7 @@ impl State {
         let keep = self.meta().settings.retention;
         let ended_before = self.outages.before(now, keep);
         let jobs = self.jobs.ended_by(ended_before);
-        let jobs = jobs.filter(|job| !self.is_needed_by_visit(*job));
+        let jobs = jobs.filter(|job| !self.is_needed_by_visit(*job) && !self.guards_receipt(*job, now));
         let jobs: Vec<JobId> = jobs.take(EXPIRE_JOBS_MAX).collect();
         let nothing = keys.is_empty() && jobs.is_empty() && self.remains.is_empty();
         let uptime = self.outages.uptime(now);
@@ -37,6 +37,16 @@ impl State {
             || self.expired_upload(now).is_some()
             || self.visits.timed_out(uptime).is_some();
         (!nothing || others).then_some(Command::Expire { keys, jobs })
+    }
+
+    /// True if the job's visit has a file whose receipt is not too old yet. Deleting the job archives the visit, which
+    /// then forgets its deleted photos. Another photo could take such a file while the sweep deletes it.
+    fn guards_receipt(&self, job: JobId, now: Time) -> bool {
+        let key = self.jobs.get(job).and_then(|(env, _)| self.visit_of(env, job));
+        let photos = key.iter().flat_map(|key| self.uploads.of(key)).rev();
+        photos
+            .filter_map(|photo| photo.sent.file)
+            .any(|file| now.0 < file.id.at.0.saturating_add(UPLOAD_ADD_WITHIN))
     }
 
     /// True if the idempotency key with which a job was opened has expired.

@@ -216,6 +216,22 @@ fn files_expire_by_the_environments_setting_and_may_outlast_their_jobs() {
 }
 
 #[test]
+fn a_deleted_file_stays_deleted_when_the_jobs_of_its_visit_expire() {
+    let mut log = Log::new();
+    let settings = &mut log.state.meta_mut().settings;
+    (settings.retention, settings.key_for) = (SECOND, SECOND);
+    let file = log.store();
+    log.add("a", 1, file).unwrap();
+    log.delete(None).unwrap();
+    log.visit(VisitCommand::Close { id: "monday".into() });
+    for _ in 0..2 {
+        log.pass(UPLOAD_ADD_WITHIN / 2);
+        assert_eq!(log.state.fate(file), Fate::Delete);
+    }
+    assert!(log.state.jobs.is_empty() && log.state.uploads.photos.is_empty());
+}
+
+#[test]
 fn a_restored_cluster_keeps_uploads_from_after_its_backup_for_a_week() {
     let mut log = Log::new();
     log.apply(Command::FinalizeUpgrade {
