@@ -157,6 +157,13 @@ impl Closed {
     }
 }
 
+/// True if a machine's shortest billed time is over, as far as the policy can know. `ran` is in virtual µs, and
+/// `joined_for` in µs of the cluster's clock. That clock falls behind while leaders keep changing, and leaps when a
+/// restarted server takes the lead. The policy cannot tell such a leap from an outage.
+fn has_had_its_minute(ran: u64, joined_for: u64) -> bool {
+    ran * PAID.0 / PAID.1 >= BILLED_MIN || joined_for >= BILLED_MIN
+}
+
 /// What identifies a call to the cloud: server, term and subject. A call that has all three in common with an earlier
 /// one repeats it.
 type CallKey = (u64, Term, CallSubject);
@@ -313,10 +320,8 @@ impl World {
         let ran = self.now.saturating_sub(runs);
         // If the cluster's clock may jump, the cluster may misjudge how long a machine has run, so skip this part of
         // the check.
-        let paid = ran * PAID.0 / PAID.1 >= BILLED_MIN || self.faults.of(FaultKind::Clock).is_some();
-        // A clock that lags also leaps when a restarted server takes the lead. The policy cannot tell that from an outage,
-        // so a minute of the cluster's clock since the worker joined counts too.
-        let paid = paid || unit.since.is_some_and(|joined| joined.0 + BILLED_MIN <= now.0);
+        let joined_for = unit.since.map_or(0, |joined| now.0.saturating_sub(joined.0));
+        let paid = has_had_its_minute(ran, joined_for) || self.faults.of(FaultKind::Clock).is_some();
         (idle < keep || !paid).then(|| {
             format!("M5: {machine} ran {ran} µs and is let go after {idle} idle ones; it is worth keeping for {keep}")
         })
@@ -455,6 +460,13 @@ mod tests {
         assert!(trend.update(Signal::Replaces) > TURNS_MAX, "again and again");
         assert_eq!(trend.update(Signal::Asks), 0);
         assert_eq!(trend.update(Signal::Goes(true)), 0, "there is work for it");
+    }
+
+    #[test]
+    fn a_machine_may_go_in_its_first_minute_only_after_a_leap_of_the_clock() {
+        assert!(!has_had_its_minute(55 * SECOND, 51 * SECOND));
+        assert!(has_had_its_minute(55 * SECOND, 68 * SECOND));
+        assert!(has_had_its_minute(60 * SECOND, 31 * SECOND));
     }
 
     #[test]
