@@ -96,6 +96,8 @@ fn generation(state: &State, rng: &mut Rng) -> GenerationCommand {
         sources: Sources::new(),
     };
     match rng.within(0, 5) {
+        // Like the servers, first record a generation to which a trial can return.
+        _ if state.generation().is_none() => add(GenerationKind::Configuration),
         0 => add(GenerationKind::Configuration),
         1 | 2 => add(GenerationKind::Release),
         3 => GenerationCommand::Accept(after),
