@@ -1,13 +1,13 @@
 //! Checks sleep. S1: an environment sleeps only as its hours say. S2: a job that must wait for the end of a sleep is
 //! neither assigned nor due before it.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use rebound_core::command::{Command, Entry};
 use rebound_core::event::Fact;
 use rebound_core::reply::Reply;
 use rebound_core::state::{Applied, Sleep, State};
-use rebound_core::types::{Index, JobId, SECOND, Time};
+use rebound_core::types::{JobId, SECOND, Time};
 
 use crate::faults::features::{MINUTE, Night};
 
@@ -15,8 +15,8 @@ use crate::faults::features::{MINUTE, Night};
 #[derive(Default)]
 pub(super) struct Sleeps {
     now: Option<Sleep>,
-    /// The jobs that this sleep holds, each with the index of the entry that opened it.
-    held: BTreeMap<JobId, Index>,
+    /// The jobs that this sleep holds.
+    held: BTreeSet<JobId>,
 }
 
 /// True if this sleep is that of a night that has begun.
@@ -57,7 +57,7 @@ impl Sleeps {
                 let sleep = night_of(&entry.by.environment).and(self.now);
                 if let Some(Sleep { until, holds: true }) = sleep {
                     count("jobs held by a sleep");
-                    self.held.insert(*job, state.applied());
+                    self.held.insert(*job);
                     let due = state.jobs.get(*job).and_then(|(_, job)| job.deadline);
                     if due.is_some_and(|due| due <= until) {
                         return Err(format!(
@@ -66,11 +66,10 @@ impl Sleeps {
                     }
                 }
             }
-            (Command::ApplyPlan(plan), _) => {
+            (Command::ApplyPlan(_), _) => {
                 for event in &applied.events {
-                    // The leader plans for a job as soon as it proposes it, perhaps before it has applied the sleep.
                     if let (Fact::RunAssigned { .. }, Some(job)) = (&event.fact, event.job)
-                        && self.held.get(&job).is_some_and(|opened| *opened <= plan.at)
+                        && self.held.contains(&job)
                     {
                         return Err(format!("S2: job {job} is assigned in the sleep that holds it"));
                     }

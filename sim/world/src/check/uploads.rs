@@ -1,5 +1,5 @@
 //! Checks uploads against a list of its own. U1: a photo's id makes one job, with a fresh file that fits the quota. U2: a
-//! file is kept until its photo is deleted or its retention is over.
+//! file is kept until its photo is deleted or its retention is over, and then no photo can get it again.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +118,7 @@ impl Uploads {
     fn check_files(&mut self, state: &State) -> Result<(), String> {
         for one in &self.photos {
             let fate = state.fate(one.file());
-            if one.is_kept != (fate == Fate::Keep) {
+            if fate != if one.is_kept { Fate::Keep } else { Fate::Delete } {
                 return Err(format!("U2: the file store is told {fate:?} for {one:?}"));
             }
         }

@@ -62,7 +62,13 @@ impl World {
     /// The job that adds a photo to a visit. Its file is new, too old, or that of the last request.
     fn photo_job(&mut self, rng: &mut Rng, visit: String, now: Time) -> Open {
         if self.files.is_empty() || !rng.chance(ODD_PPM) {
-            let age = if rng.chance(ODD_PPM) { UPLOAD_ADD_WITHIN } else { 0 };
+            // A visit is archived only when its receipts are too old, so most are nearly that old.
+            let left = if rng.chance(ODD_PPM) {
+                0
+            } else {
+                rng.scaled(SECOND, UPLOAD_ADD_WITHIN)
+            };
+            let age = UPLOAD_ADD_WITHIN - left;
             let id = UploadId {
                 at: Time(now.0.saturating_sub(age)),
                 nonce: self.files.len() as u32,
