@@ -6,6 +6,10 @@ use crate::crash_points::CrashPoint;
 use crate::faults::FaultKind;
 use crate::world::Counters;
 
+/// A run of this many seeds must contain everything. The rarest branches are in about one seed of a hundred, so a shorter
+/// run of fresh seeds often misses one by chance.
+pub const ALL_WITHIN: u64 = 500;
+
 /// Names of the counters for rare code paths. A run of many seeds must reach each of these paths.
 pub const BRANCHES: &[&str] = &[
     "leader changes",

@@ -10,6 +10,7 @@ use std::thread;
 use rebound_sim::rng::Rng;
 
 use crate::check::records;
+use crate::commands::COUNTERS;
 use crate::coverage;
 use crate::faults::{FaultFilter, Faults};
 use crate::trace::Sink;
@@ -33,9 +34,12 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Names of the counted events that must occur in at least one seed, but occurred in none.
+    /// Names of the counted events that must occur in at least one seed, but occurred in none. A run of fewer than
+    /// [`coverage::ALL_WITHIN`] seeds need only apply each command.
     pub fn missing(&self) -> Vec<&'static str> {
-        coverage::missing(&self.counters)
+        let mut missing = coverage::missing(&self.counters);
+        missing.retain(|what| self.seeds >= coverage::ALL_WITHIN || COUNTERS.contains(what));
+        missing
     }
 }
 
@@ -263,10 +267,13 @@ mod tests {
             Vec::<u64>::new(),
             "these seeds gave two traces"
         );
-        // A short run cannot reach every rare case that is counted, but it must contain each kind of fault.
+        // A short run cannot reach every rare case that is counted, but it must contain each kind of fault, each
+        // command, and the start of a spare.
         let never: Vec<_> = FaultKind::ALL
             .iter()
             .map(|(kind, ..)| kind.name())
+            .chain(summary.missing())
+            .chain(["machines started again"])
             .filter(|name| !summary.counters.contains_key(name))
             .collect();
         assert_eq!(never, Vec::<&str>::new(), "counters: {:?}", summary.counters);
