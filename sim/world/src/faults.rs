@@ -127,8 +127,14 @@ impl Faults {
             .contains_key(&FaultKind::Limits)
             .then(|| Extremes::draw(&mut rng.branch("extremes")));
         let has_spares = cloud.as_ref().is_some_and(|cloud| cloud.spares.is_some());
+        let mut features = Features::draw(&mut rng.branch("features"), &load.tenants, has_spares);
+        // Only the few seeds in which jobs expire archive visits, so these get uploads too.
+        features.uploads |= !has_spares
+            && extremes
+                .as_ref()
+                .is_some_and(|one| one.settings.retention < load.storm);
         Faults {
-            features: Features::draw(&mut rng.branch("features"), &load.tenants, has_spares),
+            features,
             load,
             kinds,
             extremes,

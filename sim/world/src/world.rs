@@ -50,6 +50,7 @@ mod reports;
 mod rolls;
 mod serve;
 mod sign_in;
+mod sleep;
 mod snapshots;
 mod storm;
 mod streams;
