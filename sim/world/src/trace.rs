@@ -129,6 +129,7 @@ fn columns(event: &SimEvent) -> (String, &'static str, String) {
         StartAgent { agent } => (a(agent), "start", none()),
         Handshake => ("-".into(), "greet", none()),
         Operate => ("-".into(), "operate", none()),
+        BehindSleep { server } => (s(server), "behind-sleep", none()),
         Dismissed { server, .. } => (s(server), "dismissed", none()),
         Transfer(step) => ("-".into(), "handover", cut(step)),
         Buying(step) => ("-".into(), "machines", step.describe()),

@@ -159,6 +159,10 @@ pub(crate) enum SimEvent {
     Handshake,
     /// The operator acts: it looks at the cluster's members, quotas and policy, and asks for changes.
     Operate,
+    /// A job reaches a leader that has just written a `Sleep`.
+    BehindSleep {
+        server: u64,
+    },
     /// A removed or refused server stops for good.
     Dismissed {
         server: u64,
@@ -280,6 +284,7 @@ impl World {
             SimEvent::StartAgent { agent } => self.start_agent(agent),
             SimEvent::Handshake => self.handshake_all(),
             SimEvent::Operate => self.operate(),
+            SimEvent::BehindSleep { server } => self.submit_behind_sleep(server),
             SimEvent::Dismissed { server, epoch } => self.dismissed(server, epoch),
             SimEvent::Transfer(step) => self.transfer_step(step),
             SimEvent::Buying(step) => self.buying_step(step),

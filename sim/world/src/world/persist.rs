@@ -34,7 +34,7 @@ impl World {
         {
             return false;
         }
-        self.submit_behind_sleep(id, &persist);
+        self.watch_for_sleep(id, &persist);
         let cuts = persist.compacted.is_some();
         let server = &mut self.servers[id as usize - 1];
         let received = persist

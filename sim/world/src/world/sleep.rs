@@ -5,7 +5,7 @@ use rebound_core::replica::{Persist, decode_entry, parse_log_entry};
 use rebound_core::types::SECOND;
 use rebound_core::write::Write;
 
-use super::{Requester, World};
+use super::{Requester, SimEvent, World};
 
 fn has_sleep(persist: &Persist) -> bool {
     persist.entries.iter().any(|(_, bytes)| {
@@ -17,12 +17,15 @@ fn has_sleep(persist: &Persist) -> bool {
 
 impl World {
     /// If the leader writes a `Sleep`, sends it a job before that entry is applied.
-    pub(super) fn submit_behind_sleep(&mut self, server: u64, persist: &Persist) {
-        if let Some(night) = self.faults.features.night
-            && !self.calm
-            && self.leader() == Some(server)
-            && has_sleep(persist)
-        {
+    pub(super) fn watch_for_sleep(&mut self, server: u64, persist: &Persist) {
+        let may_sleep = self.faults.features.night.is_some() && !self.calm;
+        if may_sleep && self.leader() == Some(server) && has_sleep(persist) {
+            self.schedule_at(self.now, SimEvent::BehindSleep { server });
+        }
+    }
+
+    pub(super) fn submit_behind_sleep(&mut self, server: u64) {
+        if let Some(night) = self.faults.features.night {
             let open = Open {
                 spec: self.clients[0].open().spec,
                 photos: std::iter::once("file:///sim/uploads/night.jpg").collect(),
