@@ -19,8 +19,8 @@ pub mod recording;
 pub(crate) mod refusals;
 pub mod sleep;
 pub(crate) mod speed;
-mod speeds;
 pub(crate) mod trial;
+mod type_speeds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -239,7 +239,7 @@ pub struct Leader {
     /// time scale as `last_round`.
     pub measured: u64,
     /// The speeds that machines have reported to this leader.
-    pub(crate) speeds: speeds::MeanSpeeds,
+    pub(crate) speeds: type_speeds::MeanSpeeds,
     /// What the policy on trial would have done.
     pub trial: TrialLog,
     /// What a policy in `observe` mode, which buys nothing, would have done.

@@ -273,6 +273,7 @@ mod tests {
     fn a_decision_keeps_the_fields_that_later_versions_have_added() {
         use rebound_core::plan::quota::{QuotaId, VcpuQuota};
         let mut fleet = Fleet::default();
+        Arc::make_mut(&mut fleet.market).private_regions = vec!["eu-west-1".into()];
         fleet
             .quotas
             .extend(QuotaId::all("eu-west-1").map(|id| VcpuQuota::new(id, 5, 2)));

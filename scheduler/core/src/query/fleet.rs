@@ -39,6 +39,10 @@ impl Query for GetFleet {
         };
         let launches = state.launches.iter().rev().take(LAUNCHES_SHOWN);
         let environments = state.environments.iter();
+        let fleet = observed_fleet(cx);
+        let spares = fleet.as_ref().and_then(|fleet| mix(now, fleet));
+        let fleet = fleet.map(as_if_proven);
+        let capped = fleet.as_ref().filter(|_| has_met_a_cap(cx));
         Ok(FleetView {
             control: state.control.get(),
             committed: state.committed(),
@@ -47,11 +51,12 @@ impl Query for GetFleet {
             launches: launches.map(|(id, one)| (id, one.clone())).collect(),
             hindrances: hindrances(cx),
             now,
-            spares: spares(cx),
+            spares,
             dry_run: dry_run(cx),
-            uncapped: uncapped_estimate(cx),
-            quotas: observed_fleet(cx)
-                .map(|fleet| quota_use(now, &as_if_proven(fleet)))
+            uncapped: capped.and_then(|fleet| uncapped(now, fleet)),
+            quotas: fleet
+                .as_ref()
+                .map(|fleet| quota_use(now, fleet))
                 .unwrap_or_default(),
             asleep: environments
                 .filter_map(|(_, one)| Some((one.name.clone(), one.sleep.now?)))
@@ -131,21 +136,22 @@ fn hindrances(cx: &Context<'_>) -> BTreeMap<LaunchId, Hindrance> {
     all
 }
 
-/// The machines that the policy wants to keep ready for a burst of photos. `None` on a follower: only the leader
-/// has the market data.
-fn spares(cx: &Context<'_>) -> Option<Mix> {
-    cx.state.control.stored()?.policy.spares.as_ref()?;
-    mix(cx.now, &observed_fleet(cx)?)
+/// Whether the current shortage or the newest launch names a cap.
+fn has_met_a_cap(cx: &Context<'_>) -> bool {
+    let Some(control) = cx.state.control.stored() else {
+        return false;
+    };
+    let (short, _) = control.shortage.unzip();
+    let lacks = short.is_some_and(|short| matches!(short.why, ShortageCause::Capped(_)));
+    let newest = cx.state.launches.iter().next_back();
+    lacks || newest.is_some_and(|(_, launch)| launch.reason.capped.is_some())
 }
 
 /// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
 /// photos late, or if this server does not lead.
 pub(crate) fn uncapped_estimate(cx: &Context<'_>) -> Option<Uncapped> {
     // Most of the time no cap limits buying. In that case, skip the scan of all machines and photos.
-    let (short, _) = cx.state.control.stored()?.shortage.unzip();
-    let lacks = short.is_some_and(|short| matches!(short.why, ShortageCause::Capped(_)));
-    let newest = cx.state.launches.iter().next_back();
-    if !lacks && newest.is_none_or(|(_, launch)| launch.reason.capped.is_none()) {
+    if !has_met_a_cap(cx) {
         return None;
     }
     uncapped(cx.now, &as_if_proven(observed_fleet(cx)?))

@@ -2,7 +2,7 @@
 
 use super::pick::pick;
 use super::shortfall::{lasts, shortfalls};
-use super::uncapped::with;
+use super::uncapped::{with, without_quotas};
 use crate::plan::fleet::{Fleet, Need};
 use crate::plan::quota::VcpuQuota;
 use crate::types::{SECOND, Time};
@@ -36,15 +36,11 @@ pub fn quota_use(now: Time, fleet: &Fleet) -> QuotaUse {
         return QuotaUse::default();
     }
     let buys = |fleet: &Fleet| pick(now, fleet, &shortfalls(now, fleet), &[]);
-    // Unmeasured types get one machine a round, which would make the quota look nearly enough.
-    let mut market = (*fleet.market).clone();
-    let speeds = market.speeds.values_mut().flat_map(|pools| pools.values_mut());
-    speeds.for_each(|speed| speed.max_machines = None);
-    let unlimited = buys(&Fleet {
-        market: market.into(),
-        quotas: Vec::new(),
-        ..fleet.clone()
-    });
+    let unlimited = if fleet.needs.is_empty() {
+        Vec::new()
+    } else {
+        buys(&without_quotas(fleet))
+    };
     let shown = |quota: &VcpuQuota| {
         let each = unlimited
             .iter()

@@ -4,7 +4,7 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::plan::fleet::{Fleet, Locality, Need, Unit};
+use crate::plan::fleet::{Fleet, Need, Unit};
 use crate::types::{EnvId, Market, Pool, SECOND, SpecId, Time};
 
 use super::worth::{self, Queue, Worthwhile};
@@ -16,8 +16,6 @@ pub struct Shortfall {
     pub spec: SpecId,
     /// The environment of the photos.
     pub env: EnvId,
-    /// Where the photos are, and where they may be processed.
-    pub locality: Locality,
     /// The recogniser that the photos need.
     pub recogniser: String,
     /// Number of all photos of the spec that have not ended.
@@ -217,7 +215,6 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
     let shortfall = |(at, missing): (usize, Vec<(Time, u64)>)| Shortfall {
         spec: fleet.needs[at].spec,
         env: fleet.needs[at].env,
-        locality: fleet.needs[at].locality.clone(),
         recogniser: fleet.needs[at].recogniser.clone(),
         photos: fleet.needs[at].photos(),
         missing,

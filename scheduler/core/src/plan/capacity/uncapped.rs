@@ -1,6 +1,8 @@
 //! When caps make photos late, this module estimates which machines the policy would buy without the caps. The estimate
 //! is only shown to users; the plan itself never exceeds a cap.
 
+use std::sync::Arc;
+
 use super::pick::{Obstacle, obstacle, pick};
 use super::{Buy, Capped, shortfall};
 use crate::plan::fleet::{Fleet, Unit};
@@ -91,15 +93,26 @@ pub(super) fn with(now: Time, fleet: &Fleet, buys: &[Buy]) -> Fleet {
     after
 }
 
+/// The same fleet in an account without quotas, and as if all types were measured. An unmeasured type gets one machine
+/// at first, which would make any limit look nearly enough.
+pub(super) fn without_quotas(fleet: &Fleet) -> Fleet {
+    let mut free = fleet.clone();
+    free.quotas.clear();
+    let speeds = Arc::make_mut(&mut free.market).speeds.values_mut();
+    for speed in speeds.flat_map(|pools| pools.values_mut()) {
+        speed.max_machines = None;
+    }
+    free
+}
+
 /// The same fleet under a policy without limits on machines, vCPUs and money.
 fn without_caps(fleet: &Fleet) -> Fleet {
-    let mut free = fleet.clone();
+    let mut free = without_quotas(fleet);
     let policy = &mut free.control.policy;
     let caps = &mut policy.caps;
     (caps.instances, caps.vcpus) = (u32::MAX, u32::MAX);
     (caps.hour, caps.day) = (u64::MAX, u64::MAX);
     policy.schedules.iter_mut().for_each(|one| one.at_most = None);
     free.left.clear();
-    free.quotas.clear();
     free
 }

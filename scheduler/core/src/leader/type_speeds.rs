@@ -1,4 +1,4 @@
-//! Averages the speeds that machines report, over machines and over time.
+//! The speed of each instance type: the mean of what its machines report, over machines and over time.
 //!
 //! One report covers a few photos, and is often off by a tenth. Prices of types differ by less, so single reports would
 //! send purchases to whichever type was lucky last.
