@@ -13,14 +13,13 @@ use rebound_console::policy;
 use rebound_core::policy::{BuyingPolicy, Caps, Mode};
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_dev::command::PHOTOS_PER_JOB;
-use rebound_dev::command::market::{MarketOptions, OpenedMarket, Source};
+use rebound_dev::command::market::{MarketOptions, OpenedMarket, Source, plain_scenario};
 use rebound_pricer::file;
 use rebound_pricer::pool::is_selected;
 use rebound_sim::baseline::Baseline;
 use rebound_sim::play::arrivals::Arrivals;
 use rebound_sim::play::{
-    Cluster, Outcome, Scenario, SimMarket, Timing, Wave, Week, faultless_cloud, least, load, play, step,
-    whole,
+    Cluster, Outcome, Scenario, SimMarket, Timing, Wave, Week, least, load, play, step, whole,
 };
 use serde::Serialize;
 
@@ -259,26 +258,18 @@ impl Case {
             .waves
             .clone()
             .or(visits.map(|visits| visits.draw(seed, from, until)));
+        let market = drawn.map_or_else(|| self.played.clone(), Arc::new);
+        let (deadline, photo) = (self.options.deadline, self.timing.photo);
         let mut scenario = Scenario {
-            market: drawn.map_or_else(|| self.played.clone(), Arc::new),
-            from,
-            until,
             waves: waves.unwrap_or_else(|| match &self.play.week {
                 Some(week) => week.draw(seed, from, until),
                 None => load::waves(own.load.into(), seed, from, until),
             }),
-            deadline: self.options.deadline,
             photos_per_job: visits.map_or(PHOTOS_PER_JOB as u64, |_| 1),
-            photo: self.timing.photo,
             boot: self.timing.boot,
             types: self.types.clone(),
             taken: (self.play.taken_percent * 10_000.0) as u64,
-            never_join: 0,
-            die_at_boot: 0,
-            policy: policy.buying.clone(),
             baseline: policy.baseline.clone(),
-            behaviour: faultless_cloud(),
-            step: step(self.options.deadline, self.options.length),
             seed,
             watch: tick,
             cluster: Cluster {
@@ -288,6 +279,7 @@ impl Case {
                 server_slots: self.play.server_slots.into(),
                 opens_visits: visits.and_then(|visits| Some(u64::from(visits.opened_seconds?) * SECOND)),
             },
+            ..plain_scenario(market, (from, until), deadline, photo, policy.buying.clone())
         };
         scenario.behaviour.quota = self.play.quota_vcpus.unwrap_or(scenario.behaviour.quota);
         scenario.vary_families(self.play.families_differ_percent);

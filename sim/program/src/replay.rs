@@ -15,10 +15,9 @@ use rebound_console::shown::side_by_side;
 use rebound_core::codec::ledger::difference;
 use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::{MicroUsd, Time};
-use rebound_dev::command::PHOTOS_PER_JOB;
-use rebound_dev::command::market::BOOT;
+use rebound_dev::command::market::plain_scenario;
 use rebound_scheduler::drivers::recording::{ENDING, Entries};
-use rebound_sim::play::{Scenario, faultless_cloud, play, step};
+use rebound_sim::play::{Scenario, play};
 use rebound_sim::replay::Replay;
 use serde::Serialize;
 
@@ -228,29 +227,14 @@ fn costs(
         .for_each(|(_, policy)| policy.commitments.clone_from(&paid));
     let one = |(name, policy): (String, BuyingPolicy)| {
         let scenario = Scenario {
-            market: market.clone(),
-            from,
-            until,
             waves: replay.waves(),
-            deadline,
-            photos_per_job: PHOTOS_PER_JOB as u64,
-            photo,
-            boot: BOOT,
             types: replay.timings(),
-            taken: 0,
-            never_join: 0,
-            die_at_boot: 0,
-            policy,
-            baseline: None,
-            behaviour: faultless_cloud(),
-            step: step(deadline, until.0 - from.0),
-            seed: 1,
-            watch: |_| {},
             // The recording has only pools that the cluster could buy.
             cluster: rebound_sim::play::Cluster {
                 has_arm64: true,
                 ..Default::default()
             },
+            ..plain_scenario(market.clone(), (from, until), deadline, photo, policy)
         };
         let outcome = play(&scenario).map_err(|error| Failure::usage(error.to_string()).at("FLIGHT"))?;
         Ok(Cost {

@@ -7,7 +7,7 @@
 
 use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
-use rebound_pricer::feed::{self, Capacity, Format, Parsed};
+use rebound_pricer::feed::{self, Capacity, Parsed};
 use rebound_pricer::pool::{ZoneNames, is_selected, region_of, spot, text};
 
 use super::generated::{AFTER, BEFORE, begins};
@@ -52,17 +52,6 @@ impl std::fmt::Display for Placed {
             None => write!(f, "{pool} always has machines: no recording is left for it"),
         }
     }
-}
-
-/// Whether a file contains recorded capacity.
-///
-/// # Errors
-///
-/// If the format is unknown.
-pub fn is_one(file: &str, bytes: Vec<u8>) -> Result<bool, MarketError> {
-    let format = feed::text(file, bytes).and_then(|text| feed::detect(file, &text));
-    let format = format.map_err(|error| MarketError(error.to_string()))?;
-    Ok(matches!(format, Format::SpotTrace | Format::Bamboo))
 }
 
 impl Recording {

@@ -6,13 +6,13 @@ use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::types::{MicroUsd, SECOND, Time};
-use rebound_sim::play::{Scenario, SimMarket, faultless_cloud, load, play, step};
+use rebound_sim::play::{Scenario, SimMarket, load, play};
 use tokio::time::Instant;
 
 use super::history::MachineHistory;
-use super::{Acknowledged, BOOT, LiveArgs, MarketOptions, SubmittedJob, figures};
+use super::{Acknowledged, LiveArgs, MarketOptions, SubmittedJob, figures, plain_scenario};
 use crate::cloud::LocalCloud;
-use crate::command::{DevArgs, PHOTOS_PER_JOB};
+use crate::command::DevArgs;
 use crate::local::{LocalCluster, Quantiles, agent_program, call_failed, round};
 
 /// How many commits are timed before a run, to predict the timing error that `--speedup` causes.
@@ -109,26 +109,11 @@ pub fn simulated_usd(
     market: &SimMarket,
     (from, until): (Time, Time),
 ) -> Option<f64> {
+    let (market, policy) = (Arc::new(market.clone()), policy.clone());
     let scenario = Scenario {
-        market: Arc::new(market.clone()),
-        from,
-        until,
         waves: load::waves(args.market.load.into(), args.live.seed, from, until),
-        deadline: options.deadline,
-        photos_per_job: PHOTOS_PER_JOB as u64,
-        photo: options.photo,
-        boot: BOOT,
-        types: Default::default(),
-        taken: 0,
-        never_join: 0,
-        die_at_boot: 0,
-        policy: policy.clone(),
-        baseline: None,
-        behaviour: faultless_cloud(),
-        cluster: Default::default(),
-        step: step(options.deadline, options.length),
         seed: args.live.seed,
-        watch: |_| {},
+        ..plain_scenario(market, (from, until), options.deadline, options.photo, policy)
     };
     Some(MicroUsd(play(&scenario).ok()?.micro_usd).rounded_dollars())
 }

@@ -7,6 +7,7 @@ mod distortion;
 mod figures;
 mod history;
 mod kills;
+mod scenario;
 mod source;
 mod submit;
 
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 
 pub use args::{LiveArgs, MarketArgs, MarketOptions, photo};
 use distortion::{median_photo_time, own_error, predict_timing_error, simulated_usd};
+pub use scenario::plain_scenario;
 pub use source::{OpenedMarket, Source};
 use submit::SubmittedJob;
 

@@ -9,7 +9,7 @@ use rebound_pricer::feed::{self, Format};
 use rebound_pricer::file;
 use rebound_pricer::on_demand::Listed;
 use rebound_sim::play::MarketError;
-use rebound_sim::play::capacity::{Placed, Recording, SPOT_PERMILLE, is_one, market, place};
+use rebound_sim::play::capacity::{Placed, Recording, SPOT_PERMILLE, market, place};
 use rebound_sim::play::generated::{begins, generated};
 use rebound_sim::play::listed::listed;
 
@@ -37,8 +37,10 @@ pub struct OpenedMarket {
 /// The market that `--market` names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Recorded spot prices, or recordings of capacity: a file or a folder.
+    /// A file of recorded spot prices.
     Recorded(PathBuf),
+    /// Recordings of capacity: a file or a folder.
+    Capacity(PathBuf),
     /// A market generated from a seed. The era selects the rules: EC2's former auctions, or its modern spot market.
     Generated(Era),
     /// The Spot Instance Advisor's table: a region, a type, and the percent that spot saves. The seed draws the rest.
@@ -78,13 +80,17 @@ impl Source {
 
     /// A file that cannot be read counts as a recording, so that opening it gives the error.
     fn of_file(path: &Path) -> Result<Source, Failure> {
+        if path.is_dir() {
+            return Ok(Source::Capacity(path.to_owned()));
+        }
         let name = file::name(path);
-        match file::bytes(path).and_then(|bytes| feed::text(&name, bytes)) {
-            Ok(text) if matches!(feed::detect(&name, &text), Ok(Format::Advisor)) => {
-                feed::savings(&name, &text)
-                    .map(Source::Listed)
-                    .map_err(|error| Failure::usage(error.to_string()).at("--market"))
-            }
+        let text = file::bytes(path).and_then(|bytes| feed::text(&name, bytes));
+        let text = text.unwrap_or_default();
+        match feed::detect(&name, &text) {
+            Ok(Format::Advisor) => feed::savings(&name, &text)
+                .map(Source::Listed)
+                .map_err(|error| Failure::usage(error.to_string()).at("--market")),
+            Ok(Format::SpotTrace | Format::Bamboo) => Ok(Source::Capacity(path.to_owned())),
             _ => Ok(Source::Recorded(path.to_owned())),
         }
     }
@@ -101,7 +107,8 @@ impl Source {
         seed: u64,
     ) -> Result<OpenedMarket, Failure> {
         let from = match self {
-            Source::Recorded(path) => return open_recorded(path, own, options),
+            Source::Recorded(path) => return open_recorded(path, false, own, options),
+            Source::Capacity(path) => return open_recorded(path, true, own, options),
             _ if !own.capacity.is_empty() => {
                 let why = "--capacity is for recorded prices: a generated market draws its own; leave --capacity out";
                 return Err(Failure::usage(why).at("--capacity"));
@@ -138,7 +145,7 @@ impl Source {
     ) -> Result<Option<SimMarket>, Failure> {
         let hours = (from, Time(from.0.saturating_add(options.length)));
         let drawn = match self {
-            Source::Recorded(_) => return Ok(None),
+            Source::Recorded(_) | Source::Capacity(_) => return Ok(None),
             Source::Generated(era) => generated(*era, seed, hours, &own.pools, &options.on_demand),
             Source::Listed(savings) => listed(savings, seed, hours, &own.pools, &options.on_demand),
         };
@@ -151,7 +158,12 @@ impl Source {
 
 /// Opens a recorded market. It consists of recorded prices, plus any recordings of capacity from `--capacity`, or of
 /// recordings of capacity alone.
-fn open_recorded(path: &Path, own: &MarketArgs, options: &MarketOptions) -> Result<OpenedMarket, Failure> {
+fn open_recorded(
+    path: &Path,
+    is_capacity: bool,
+    own: &MarketArgs,
+    options: &MarketOptions,
+) -> Result<OpenedMarket, Failure> {
     // If an error mentions `--pools` or `--on-demand`, blame that option instead of `--market`.
     let wrong = |error: MarketError| {
         let blamed = ["--pools", "--on-demand"]
@@ -159,13 +171,8 @@ fn open_recorded(path: &Path, own: &MarketArgs, options: &MarketOptions) -> Resu
             .find(|name| error.0.contains(name));
         Failure::usage(error.to_string()).at(blamed.unwrap_or("--market"))
     };
-    let traces = if path.is_dir() {
-        true
-    } else {
-        is_one(&path.display().to_string(), bytes(path, "--market")?).map_err(wrong)?
-    };
     let mut notes = Vec::new();
-    let (mut played, recordings) = if traces {
+    let (mut played, recordings) = if is_capacity {
         if !own.capacity.is_empty() {
             let why = "--market is a recording of capacity itself; leave --capacity out";
             return Err(Failure::usage(why).at("--capacity"));
@@ -273,6 +280,22 @@ mod tests {
         for file in ["spot.csv.gz", "./generated:foo", "generated"] {
             let recorded = Source::Recorded(file.into());
             assert_eq!(of(file, Some(Era::Modern)).ok(), Some(recorded), "{file}");
+        }
+    }
+
+    #[test]
+    fn the_content_tells_capacity_from_prices() {
+        let folder = tempfile::tempdir().unwrap();
+        let is_capacity = |path: &Path| matches!(Source::of(path, None), Ok(Source::Capacity(_)));
+        assert!(is_capacity(folder.path()));
+        let file = folder.path().join("market");
+        for (text, expected) in [
+            (r#"{"metadata": {"gap_seconds": 600}, "data": [1]}"#, true),
+            ("480000,add,a\n490000,add,b\n", true),
+            ("instance_type,zone\n", false),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(is_capacity(&file), expected, "{text}");
         }
     }
 

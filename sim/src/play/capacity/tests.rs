@@ -207,6 +207,4 @@ fn a_bad_recording_is_named_with_its_line() {
     assert!(prices.contains("contains no capacity"), "{prices}");
     let short = wrong("s.json", &trace(&[1, 0]));
     assert!(short.contains("lasts 1200 s"), "{short}");
-    assert_eq!(is_one("x", trace(&[1]).into()).ok(), Some(true));
-    assert_eq!(is_one("x", b"instance_type,zone\n".to_vec()).ok(), Some(false));
 }
