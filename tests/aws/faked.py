@@ -4,6 +4,7 @@ import shutil
 import subprocess
 import time
 from datetime import datetime
+from pathlib import Path
 
 from harness import need
 
@@ -13,4 +14,9 @@ def faked(now: datetime) -> dict[str, str]:
     need("faketime", shutil.which("faketime"), "install the package faketime")
     library = subprocess.check_output(["faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"], text=True).strip()
     offset = round(now.timestamp() - time.time())
-    return {"LD_PRELOAD": library, "FAKETIME": f"{offset:+d}", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    return {
+        "LD_PRELOAD": library,
+        "FAKETIME": f"{offset:+d}",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "PYTHONPATH": str(Path(__file__).resolve().with_name("faked_site")),
+    }
