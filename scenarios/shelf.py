@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Measures how fast this machine reads shelves, plays shelf-burst.toml at that speed, and writes the results where
+"""Measures how fast this machine reads shelves, plays eu-west-1-2025.toml at that speed, and writes the results where
 they stand: shelf.csv, the table in docs/reference/BENCHMARKS.md and the price of a thousand photos in README.md.
 
 Usage: shelf.py REBOUND SECONDS PHOTOS PICTURES; rebound-agent lies beside REBOUND, and the last two are folders. It
 measures shelf and shelf-large from REBOUND_RECOGNISERS, or else from agent/recognisers, for SECONDS each. Run it
-on a machine that does nothing else.
+on a machine that does nothing else. The scenario needs the price lists of docs/internals/data.md.
 """
 
 import json
@@ -17,6 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
+SCENARIO = HERE / "eu-west-1-2025.toml"
 NAMES = ["shelf", "shelf-large"]
 HEADER = "| recogniser | slots | photos a second | processor time for a photo, s | memory, MiB | first result after, s |\n|---|---|---|---|---|---|\n"
 PRICE = "| cost of a thousand photos with `shelf`; with `shelf-large`, in a simulated day of waves |"
@@ -42,7 +43,7 @@ def replaced(path, pattern, text):
 def price(rebound: Path, name: str) -> str:
     """What a thousand photos cost with this recogniser."""
     with tempfile.NamedTemporaryFile("w", suffix=".toml", dir=HERE) as scenario:
-        scenario.write((HERE / "shelf-burst.toml").read_text().replace('recogniser = "shelf"', f'recogniser = "{name}"'))
+        scenario.write(SCENARIO.read_text().replace('recogniser = "shelf"', f'recogniser = "{name}"'))
         scenario.flush()
         run = asked(rebound, "sim", "run", scenario.name, "--as-is", "--policy", "default")["runs"][0]
     return f"{run['cost_usd'] * 1_000 / run['outcome']['photos']:.3f} USD"
