@@ -1532,6 +1532,12 @@ pub struct VitalsReply {
     /// What is wrong with those backups: a failed test restore, or a step that has failed for five minutes.
     #[prost(string, repeated, tag = "31")]
     pub backup_failures: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How many files the state names and the file store lacks, and how many documents the leader cannot read, together.
+    #[prost(uint64, tag = "32")]
+    pub lost: u64,
+    /// A sentence for each of the first 100 of them.
+    #[prost(string, repeated, tag = "33")]
+    pub losses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {

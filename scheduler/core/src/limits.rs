@@ -184,6 +184,8 @@ pub const DOCUMENT_STAYS: u64 = 30 * 24 * 3600 * SECOND;
 pub const UPLOAD_LASTS: u64 = 3600 * SECOND;
 /// Maximum number of visits' reports that a leader has ordered and not yet received.
 pub const REPORTS_AT_ONCE: usize = 64;
+/// So many reports of each environment are ordered even beyond [`REPORTS_AT_ONCE`].
+pub const REPORTS_RESERVED: usize = 2;
 /// A leader orders a visit's report again if it has not been written within this time, in µs.
 pub const REPORT_AGAIN: u64 = 30 * SECOND;
 /// For how many days audit records are kept by default.

@@ -1,10 +1,11 @@
 //! Reads of the photos of visits, and of what the file store must keep of them.
 
 use super::{Context, Query, TaskState};
+use crate::limits::LIST_MAX;
 use crate::reply::CommandError;
 use crate::state::work::jobs::Phase;
 use crate::state::work::uploads::{Fate, UploadId, UploadSettings, UploadedFile, Used, VisitPhoto};
-use crate::state::work::visits::VisitRef;
+use crate::state::work::visits::{VisitKey, VisitRef};
 use crate::types::Time;
 use crate::version::WEB;
 
@@ -127,6 +128,31 @@ impl Query for GetFates {
 
     fn run(&self, cx: &Context<'_>) -> Result<Vec<Fate>, CommandError> {
         Ok(self.0.iter().map(|file| cx.state.fate_in_store(*file)).collect())
+    }
+}
+
+/// A page of the uploaded files that all environments keep.
+#[derive(Clone, Debug, Default)]
+pub struct ListKeptUploads {
+    from: VisitKey,
+}
+
+impl Query for ListKeptUploads {
+    /// Each file with its environment, and the query for the next page.
+    type Output = (Vec<(String, UploadedFile)>, Option<ListKeptUploads>);
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
+        let (mut files, mut seen) = (Vec::new(), 0);
+        for (key, photos) in cx.state.uploads.photos.range(&self.from..) {
+            if seen >= LIST_MAX as usize {
+                return Ok((files, Some(ListKeptUploads { from: key.clone() })));
+            }
+            seen += photos.len();
+            let environment = cx.state.environments.get(key.0).expect("a visit's environment");
+            let kept = photos.iter().filter_map(VisitPhoto::file);
+            files.extend(kept.map(|file| (environment.name.clone(), file)));
+        }
+        Ok((files, None))
     }
 }
 

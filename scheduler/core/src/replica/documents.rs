@@ -3,7 +3,7 @@
 
 use super::Replica;
 use crate::event::{Event, Fact};
-use crate::limits::{REPORT_AGAIN, REPORTS_AT_ONCE};
+use crate::limits::{REPORT_AGAIN, REPORTS_AT_ONCE, REPORTS_RESERVED};
 use crate::replica::io::{DocumentTask, Output};
 use crate::state::work::documents::Revision;
 use crate::version::DOCUMENTS;
@@ -24,8 +24,10 @@ impl Replica {
             leader
                 .reporting
                 .retain(|visit, since| is_new(*since) && state.visits.is_due(visit));
-            for key in due {
-                if leader.reporting.len() >= REPORTS_AT_ONCE {
+            // Visits that wait for a damaged catalogue may hold all shared places for hours.
+            let reserved = state.visits.first_due(REPORTS_RESERVED).map(|key| (key, true));
+            for (key, is_reserved) in reserved.chain(due.map(|key| (key, false))) {
+                if !is_reserved && leader.reporting.len() >= REPORTS_AT_ONCE {
                     break;
                 }
                 if leader.reporting.contains_key(key) {

@@ -247,6 +247,15 @@ impl Visits {
         self.due.iter().chain(self.unsummarised.difference(&self.due))
     }
 
+    /// The first few of each environment's visits that need a report.
+    pub(crate) fn first_due(&self, few: usize) -> impl Iterator<Item = &VisitKey> {
+        let next = |(env, _): &&VisitKey| self.due.range((EnvId(env.0 + 1), String::new())..).next();
+        std::iter::successors(self.due.first(), next).flat_map(move |first| {
+            let from_there = self.due.range::<VisitKey, _>(first..).take(few);
+            from_there.filter(move |key| key.0 == first.0)
+        })
+    }
+
     /// True if this visit is among [`Visits::due`].
     pub fn is_due(&self, visit: &VisitKey) -> bool {
         self.due.contains(visit) || self.unsummarised.contains(visit)
