@@ -413,6 +413,33 @@ tests:
         eval_time: 10m
         exp_alerts: []
 
+  - name: ReboundFilesLost fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_files_lost{job="rebound",cluster="c",instance="a"}', values: '2x120'}
+      - {series: 'rebound_files_lost{job="rebound",cluster="c",instance="b"}', values: '2x120'}
+    alert_rule_test:
+      - alertname: ReboundFilesLost
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: critical}
+            exp_annotations:
+              summary: The file store lacks a file that is in use
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundfileslost
+  - name: ReboundFilesLost stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_files_lost{job="rebound",cluster="c",instance="a"}', values: '0x120'}
+      - {series: 'rebound_files_lost{job="rebound",cluster="c",instance="b"}', values: '2x120'}
+    alert_rule_test:
+      - alertname: ReboundFilesLost
+        eval_time: 10m
+        exp_alerts: []
+
   - name: ReboundFilesLackCopies fires
     interval: 1m
     input_series:

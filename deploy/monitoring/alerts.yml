@@ -141,6 +141,14 @@ groups:
           summary: A report, a catalogue or another document cannot be read
           runbook_url: file:///opt/rebound/docs/MONITORING.md#rebounddocumentsdamaged
 
+      - alert: ReboundFilesLost
+        expr: max by (cluster) (rebound_files_lost and on (instance) rebound_leader == 1) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The file store lacks a file that is in use
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundfileslost
+
       - alert: ReboundFilesLackCopies
         expr: max by (cluster) ((rebound_uploads_lacking_copies > 0 or rebound_files_lacking_copies) and on (instance) rebound_leader == 1) > 0
         for: 1h

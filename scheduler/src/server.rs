@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rebound_aws::Access;
-use rebound_core::replica::{Config as ReplicaConfig, Input, RecoverError, Replica};
-use rebound_core::state::{Founder, State};
-use rebound_core::types::{ClusterId, Index, Time};
+use rebound_core::replica::{Input, RecoverError};
+use rebound_core::types::Time;
 use rebound_core::version::Build;
 use rebound_pricer::experience::Experience;
 use rebound_service::Service;
@@ -27,16 +26,15 @@ use crate::doors::grpc::{AgentStreams, Guard};
 use crate::doors::{self, http};
 use crate::drivers::cloud::Cloud;
 use crate::drivers::credentials::ServerCredentials;
-use crate::drivers::files::{Files, sweep};
+use crate::drivers::files::{ConfiguredHolders, Files};
 use crate::drivers::peers::Peers;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::receivers::ReportReceivers;
 use crate::drivers::recording::Recorder;
 use crate::drivers::samples::Samples;
-use crate::drivers::store::identity::Identity;
+use crate::drivers::store::StoreError;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
-use crate::drivers::store::{Store, StoreError};
 use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
 use crate::tasks::{backups, cloudwatch, notices, roll};
 use crate::telemetry;
@@ -44,18 +42,22 @@ use crate::telemetry;
 mod account;
 mod boot;
 mod buying;
+mod duties;
 mod error;
 mod host;
 mod init;
 mod join;
 mod listen;
+mod recover;
 
 use account::ThisAccount;
 use buying::{certificates, cloud, watch_market};
+pub use duties::run_duties;
 pub use error::StartError;
 use host::ThisServer;
 use join::join;
 use listen::{bind, serve_clients, serve_peers};
+use recover::{recover, roster};
 
 /// How long a removed server keeps answering the other servers before it stops, because they may still need its vote.
 const DISMISSED_LINGERS: Duration = Duration::from_secs(3);
@@ -141,12 +143,13 @@ impl Server {
             shows: Time(clock.shows_us),
         }));
         users.update(replica.state());
-        let files = Files::open(&config, roster.clone()).map_err(StartError::Files)?;
+        let holders = ConfiguredHolders::open(&config, roster.clone()).map_err(StartError::Files)?;
+        let (own_copies, files) = (holders.own.clone(), Files::new(holders));
         let host = ThisServer {
             config: config.clone(),
             roster: roster.clone(),
             credentials: credentials.clone(),
-            backups: backups::start(&config, &handle, &disk, &files),
+            backups: backups::Health::new(config.backups.is_on()),
         };
         let backups = host.backups.clone();
         let agents = wire_service(host, &handle, files.clone(), users.clone(), cloud.clone())?;
@@ -158,7 +161,7 @@ impl Server {
             peers.clone(),
             &senders,
             Arc::downgrade(&disk),
-            files.folder().clone(),
+            own_copies,
             agents.clone(),
         );
         let (experience_tell, experience) = watch::channel(Experience::default());
@@ -170,17 +173,18 @@ impl Server {
             ..Default::default()
         };
         let (orders, ordered) = mpsc::unbounded_channel();
-        let fates = shelf.upload_fates();
-        tokio::spawn(crate::drivers::files::uploads::run(
-            files.clone(),
-            fates,
-            handle.watch_leader(),
-        ));
-        let (usage, days) = (shelf.clone().file_usage(), config.reports.facts_days());
-        tokio::spawn(sweep::run(files, usage, handle.watch_leader()));
-        tokio::spawn(shelf.clone().keep_facts(days, handle.watch_leader()));
+        let sources = backups::Sources {
+            config: config.clone(),
+            node: service.node.clone(),
+            host: service.host.clone(),
+            disk: Arc::downgrade(&disk),
+            files,
+            usage: shelf.clone(),
+            places: Arc::new(backups::ConfiguredPlaces(config.clone())),
+            health: backups.clone(),
+        };
+        tokio::spawn(run_duties(shelf.clone(), sources, handle.watch_leader()));
         tokio::spawn(shelf.make_reports(ordered));
-        tokio::spawn(service.clone().lead(clock.rate(), handle.watch_leader()));
         let samples = Samples::new(&config.data_dir, &peers);
         tokio::spawn(service.sample_map(samples, handle.watch_leader()));
         let drivers = Drivers {
@@ -510,78 +514,6 @@ fn abort_on_panic() {
         tracing::error!(%info, "panic: this server ends");
         std::process::abort();
     }));
-}
-
-/// Reads the data directory. Also returns the members' new addresses, if this start brings some.
-fn recover(
-    config: &Config,
-    build: &Build,
-    clock: &Clock,
-    how: &Start,
-) -> Result<(Store, Replica, Vec<Founder>), StartError> {
-    let mut store = Store::open(
-        &config.data_dir,
-        &config.cluster,
-        config.server,
-        &config.store,
-        config.log.archive,
-    )?;
-    if config.backups.is_on() {
-        store.keep_backlog();
-    }
-    let found = store.recover()?;
-    let (applied, entries): (Index, usize) = (found.state.applied(), found.entries.len());
-    let Identity {
-        cluster,
-        founders,
-        incarnation,
-        ..
-    } = store.identity().clone();
-    let moved = new_addresses(config, &found.state, how)?;
-    let own = ReplicaConfig {
-        new_addresses: moved.clone(),
-        log_keep: config.log.keep,
-        clock_rate: clock.rate(),
-        hours: config.sleep.as_ref().map(|sleep| sleep.hours()),
-        own_machines: config.cloud.identity.is_some(),
-        incarnation,
-        build: build.clone(),
-        ..ReplicaConfig::new(config.id(), founders, ClusterId(cluster))
-    };
-    let replica = Replica::recover(own, found, clock.now())?;
-    tracing::info!(applied, entries, "data directory read");
-    Ok((store, replica, moved))
-}
-
-/// The configured members if they are meant as new addresses, or else none.
-fn new_addresses(config: &Config, state: &State, how: &Start) -> Result<Vec<Founder>, StartError> {
-    if *how != Start::NewAddresses {
-        if let Some(difference) = config.differs_from(state) {
-            tracing::warn!(
-                %difference,
-                "the configured list of members differs from the cluster's, which is used; if all servers have moved, \
-                 start them with --new-addresses"
-            );
-        }
-        return Ok(Vec::new());
-    }
-    let listed = config.founders();
-    let mut ids = state.members.iter().map(|(id, _)| id).chain([config.id()]);
-    match ids.find(|id| listed.iter().all(|one| one.id != *id)) {
-        Some(id) => Err(StartError::NotListed(id.0)),
-        None => Ok(listed),
-    }
-}
-
-fn roster(config: &Config, identity: &Identity, replica: &Replica) -> Roster {
-    let mut own = config.own();
-    // Prefer this server's addresses in the replicated state to those in the configuration file.
-    if let Some(member) = replica.state().members.get(own.id) {
-        (own.peer, own.client) = (member.peer.clone(), member.client.clone());
-    }
-    own.incarnation = identity.incarnation;
-    let roster = Roster::new(identity.cluster.clone(), own, &identity.founders, replica.state());
-    roster.listening(&config.listen.peer)
 }
 
 /// Creates the callback that the store runs after each batch of writes from the replica (after the sync, if the batch

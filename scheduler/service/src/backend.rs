@@ -30,7 +30,7 @@ pub use account::{Account, Survey};
 pub use daily::{DailySettings, Recipient};
 pub use files::{
     DIGESTS_MAX, Digest, FILE_BYTES_MAX, FileError, FileStore, FileUsage, Name, Parts, SHARDS, Spool,
-    UPLOADS_FOLDER, UploadFates,
+    UPLOADS_FOLDER, UploadFates, UsedFiles,
 };
 pub use kept::{AuditPage, KeptRecords, Load, LoadError, PhotoList, ResultsPage, Revision, TaskRecords};
 pub use node::{Backup, Consistency, Loader, Node, NodeError, NodeStatus, Origin, ReportWork};

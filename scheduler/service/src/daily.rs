@@ -22,7 +22,7 @@ use rebound_core::write::Ping;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::backend::{DailySettings, Host, NodeError, Receivers, Recipient, SendError};
+use crate::backend::{DailySettings, FileStore, Host, NodeError, Receivers, Recipient, SendError};
 use crate::context::PROBE_ENVIRONMENT;
 use crate::documents::{DocumentStore, missing};
 use crate::pauses::{RETRY_AFTER_MAX, pauses};
@@ -94,6 +94,7 @@ pub struct Daily {
     pub(crate) webhooks: Webhooks,
     pub(crate) receivers: Arc<dyn Receivers>,
     pub(crate) host: Arc<dyn Host>,
+    pub(crate) files: Arc<dyn FileStore>,
 }
 
 impl Daily {
@@ -230,6 +231,12 @@ impl Daily {
         let (vitals, silent) = self.documents.read(PROBE_ENVIRONMENT, GetVitals).await?;
         let backup_failures = self.host.backups().map_or(Vec::new(), |health| health.failures);
         report.attention = attention::of(&report, &vitals, &silent, &backup_failures, now.at);
+        let lost = self.files.losses(0).0 + self.documents.damaged().len();
+        if is_all && lost > 0 {
+            report.attention.push(format!(
+                "Lost files and damaged documents: {lost}. See `rebound check`."
+            ));
+        }
         Ok(report)
     }
 

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::backend::{Account, Digest, FileError, FileStore, Name, NodeError, Survey};
 use crate::context::PROBE_ENVIRONMENT;
-use crate::documents::DocumentStore;
+use crate::documents::{DocumentStore, LEVEL};
 use crate::error::{ApiError, ErrorCode};
 
 mod join;
@@ -35,8 +35,6 @@ const PREFIX: &str = "inventory/";
 const COPY_LASTS: u64 = 400 * 86_400 * SECOND;
 /// How often the leader looks whether today has a copy. A new leader first waits this long, so that workers are back.
 const LOOK_EVERY: Duration = Duration::from_secs(600);
-/// zstd's level for copies.
-const LEVEL: i32 = 3;
 
 /// Takes inventories and keeps their copies.
 pub struct Inventories {

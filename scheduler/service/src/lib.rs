@@ -35,4 +35,4 @@ mod tenant;
 pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, Principal, Scope};
 pub use error::{ApiError, ErrorCode};
 pub use routes::rules;
-pub use service::{Service, while_leading};
+pub use service::Service;

@@ -60,6 +60,7 @@ impl Service {
             receivers: backend.receivers.clone(),
         };
         let daily = Daily {
+            files: backend.files.clone(),
             documents: documents.clone(),
             webhooks: webhooks.clone(),
             receivers: backend.receivers.clone(),
@@ -83,12 +84,11 @@ impl Service {
         }
     }
 
-    /// Whenever this server leads, makes the daily reports, keeps a copy of the inventory each day, and warns of
-    /// damaged documents. `clock_rate` is the speed of the cluster's clock.
-    pub async fn lead(self: Arc<Self>, clock_rate: u64, leader: watch::Receiver<Option<ReplicaId>>) {
+    /// Makes the daily reports, keeps a copy of the inventory each day, and warns of damaged documents. This server must
+    /// lead. `clock_rate` is the speed of the cluster's clock.
+    pub async fn lead(&self, clock_rate: u64) {
         let (daily, copies, documents) = (&self.daily, &self.inventories, &self.documents);
-        let work = || join3(daily.lead(), copies.lead(clock_rate), documents.watch_damage());
-        while_leading(self.host.id(), leader, work).await;
+        join3(daily.lead(), copies.lead(clock_rate), documents.watch_damage()).await;
     }
 
     /// Takes and keeps the samples of the live map. Runs until the node has ended, which drops the sender of `leader`.
@@ -178,6 +178,13 @@ impl Service {
         )
     }
 
+    /// Reads without a majority. After a [`Self::read`] or a [`Self::write`] in the same call, the answer is current all
+    /// the same: this server has then applied all that was committed before the call began.
+    pub async fn read_more<Q: Query>(&self, call: &CallContext, query: Q) -> Result<Q::Output, NodeError> {
+        let read = self.node.read(call.origin(0), Consistency::Stale, query).await;
+        Ok(read.map_err(|error| call.node_error(error))?.0)
+    }
+
     /// Like [`Self::read`], but any server answers if the caller accepts a stale answer.
     pub async fn view<Q: Query>(
         &self,
@@ -206,25 +213,6 @@ impl Service {
                 .load(call.origin(timeout_us), consistency(call), query)
                 .await,
         )
-    }
-}
-
-/// Starts endless `work` whenever the server `own` begins to lead, and drops it when that ends. Runs until the node has
-/// ended, which drops the sender of `leader`.
-pub async fn while_leading<F: Future>(
-    own: ReplicaId,
-    mut leader: watch::Receiver<Option<ReplicaId>>,
-    work: impl Fn() -> F,
-) {
-    loop {
-        let leads = *leader.borrow_and_update() == Some(own);
-        tokio::select! {
-            biased;
-            changed = leader.changed() => if changed.is_err() {
-                return;
-            },
-            _ = work(), if leads => {}
-        }
     }
 }
 

@@ -15,16 +15,20 @@
 //!
 //! All but the key, the head and the lists are *pieces*: compressed with zstd, and then encrypted with age.
 
+mod cipher;
 mod files;
 mod history;
 mod keys;
 mod layout;
 mod place;
 mod restore;
+mod storage;
 
+pub use cipher::Cipher;
 pub use files::FileList;
 pub use history::{History, Summary, summaries};
 pub use keys::{KEY, Sealer};
 pub use layout::{AUTHORITY, Full, HEAD, Head, Listing, PIECE_BYTES, Segment, Test, TestOutcome};
-pub use place::{Place, blocking};
+pub use place::Place;
 pub use restore::{Authority, Recovery, Source, Until, restore, verify};
+pub use storage::{Storage, blocking};

@@ -6,45 +6,39 @@
 //! Uploaded photos lie apart, and have a sweep of their own: [`uploads`].
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::sync::{Arc, Mutex};
 
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use rebound_aws::Access;
-use rebound_aws::s3::Buckets;
-use rebound_core::state::Role;
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
 use rebound_service::backend::{ApiError, DIGESTS_MAX, Digest, FileError, FileStore, Name, Parts, Spool};
 use tokio::sync::{Notify, broadcast};
-use tonic::Status;
+use tokio::time::Instant;
 
-use crate::config::{Config, parse_bucket};
-use crate::drivers::peers::roster::Roster;
-use crate::drivers::status::from_status;
 use crate::telemetry;
 
 mod backup;
+mod bucket;
+mod configured;
 mod folder;
 mod holder;
+mod losses;
 mod parts;
+mod peer;
 pub mod sweep;
 pub mod uploads;
+mod verified;
 
-pub use backup::OfflineFiles;
-pub use folder::Folder;
-pub(crate) use folder::free_bytes;
-pub(crate) use holder::lists;
-use holder::{Bucket, Holder, Peer};
+pub use backup::{OfflineFiles, in_use};
+pub use configured::ConfiguredHolders;
+pub(crate) use folder::{absent, free_bytes};
+pub use holder::{Holder, Holders};
+pub(crate) use peer::lists;
+pub use verified::Verified;
 
-/// How many servers must have a file before it counts as stored, unless the cluster has only one.
-const COPIES: usize = 2;
-/// Time limit for the leader's answer to a worker's question that this server passes on.
-const PASS_ON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 /// How long the caller of a deletion waits for the copies of a server that is slow.
 const DISCARD_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
 
@@ -56,11 +50,8 @@ const STORED_MAX: usize = 4_096;
 pub struct Files(Arc<Shared>);
 
 struct Shared {
-    folder: Arc<Folder>,
-    /// If set, files are there and not in folders.
-    bucket: Option<Arc<Bucket>>,
-    roster: Arc<Roster>,
-    peers: Mutex<BTreeMap<ReplicaId, Arc<Peer>>>,
+    holders: Box<dyn Holders>,
+    lost: Mutex<losses::Lost>,
     /// Files that nothing refers to, each with the time from which it may be deleted. Held while files are deleted.
     unused: tokio::sync::Mutex<BTreeMap<Name, Instant>>,
     /// Asks for a sweep soon.
@@ -73,73 +64,43 @@ struct Shared {
 }
 
 impl Files {
-    /// Opens this server's folder. Blocks while it counts the files.
-    pub fn open(config: &Config, roster: Arc<Roster>) -> io::Result<Files> {
-        let folder = Arc::new(Folder::open(&config.data_dir, &config.files)?);
-        Ok(Files(Arc::new(Shared {
-            bucket: bucket(config, &folder),
-            folder,
-            roster,
-            peers: Mutex::default(),
+    pub fn new(holders: impl Holders + 'static) -> Files {
+        Files(Arc::new(Shared {
+            holders: Box::new(holders),
+            lost: Mutex::default(),
             unused: Default::default(),
             wake: Notify::new(),
             puts: AtomicU64::new(0),
             stored: broadcast::Sender::new(STORED_MAX),
             upload_mishaps: AtomicU64::new(0),
-        })))
+        }))
     }
 
-    /// This server's own copies.
-    pub fn folder(&self) -> &Arc<Folder> {
-        &self.0.folder
+    /// Leaves the sweeps and their alarms to the next leader.
+    pub async fn stop_leading(&self) {
+        self.0.unused.lock().await.clear();
+        self.set_lost(|_| true, BTreeMap::new());
+        telemetry::files_lack_copies(Some(0));
+        telemetry::uploads_lack_copies(Some(0));
     }
 
-    /// The holder that is asked first, and the others.
-    fn holders(&self) -> (Holder, Vec<Holder>) {
-        match &self.0.bucket {
-            Some(bucket) => (Holder::Bucket(bucket.clone()), Vec::new()),
-            None => (
-                Holder::Folder(self.0.folder.clone()),
-                self.peers().into_values().map(Holder::Peer).collect(),
-            ),
-        }
+    fn holders(&self) -> Vec<Arc<dyn Holder>> {
+        self.0.holders.all()
     }
 
-    /// The cluster's other members.
-    fn peers(&self) -> BTreeMap<ReplicaId, Arc<Peer>> {
-        let (roster, members) = (&self.0.roster, self.0.roster.members());
-        let mut peers = self.0.peers.lock().unwrap_or_else(PoisonError::into_inner);
-        peers.retain(|id, _| members.contains_key(id));
-        for id in members.into_keys().filter(|id| *id != roster.own()) {
-            peers
-                .entry(id)
-                .or_insert_with(|| Arc::new(Peer::new(id, roster.clone())));
-        }
-        peers.clone()
-    }
-
-    /// How many holders must have a file before it counts as stored. A server that is still joining does not raise it.
     fn copies_needed(&self) -> usize {
-        let members = self.0.roster.members();
-        let voters = members
-            .values()
-            .filter(|member| member.role != Role::Learner)
-            .count();
-        if self.0.bucket.is_some() {
-            1
-        } else {
-            voters.clamp(1, COPIES)
-        }
+        self.0.holders.copies_needed()
     }
 
     async fn store(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
-        let (first, others) = self.holders();
+        let mut others = self.holders();
+        let first = others.remove(0);
         first.put(name, parts).await?;
         // The copies go on when this call has returned.
-        let send = |other: Holder| {
+        let send = |other: Arc<dyn Holder>| {
             let (files, first, name) = (self.clone(), first.clone(), name.clone());
             tokio::spawn(async move {
-                copy(&first, &other, &name)
+                copy(&*first, &*other, &name)
                     .await
                     .inspect_err(|_| files.sweep_soon(&name))
             })
@@ -161,7 +122,8 @@ impl Files {
     }
 
     async fn find(&self, name: &Name) -> Result<Parts, FileError> {
-        let (first, others) = self.holders();
+        let mut others = self.holders();
+        let first = others.remove(0);
         let mut errors = Vec::new();
         match first.get(name).await {
             Ok(Some(parts)) => return Ok(parts),
@@ -199,8 +161,7 @@ impl Files {
         environment: &str,
         digests: &[String],
     ) -> Result<Vec<String>, FileError> {
-        let (first, mut holders) = self.holders();
-        holders.push(first);
+        let holders = self.holders();
         let mut few = Vec::new();
         for names in Name::all(environment, digests)?.chunks(DIGESTS_MAX) {
             self.spare(names).await;
@@ -259,6 +220,11 @@ impl Files {
 
 #[tonic::async_trait]
 impl FileStore for Files {
+    fn losses(&self, max: usize) -> (usize, Vec<String>) {
+        let lost = self.lost();
+        (lost.len(), lost.iter().take(max).map(losses::sentence).collect())
+    }
+
     fn puts(&self) -> u64 {
         self.0.puts.load(Ordering::Relaxed)
     }
@@ -272,15 +238,15 @@ impl FileStore for Files {
     }
 
     async fn put_for_client(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
-        let room = self.0.folder.has_room_for_clients(name);
+        let room = self.0.holders.has_room_for_clients(name);
         room.inspect_err(|why| failed("put", name, why))?;
         self.put(name, parts).await
     }
 
     async fn spool(&self, environment: &str) -> Result<Box<dyn Spool>, FileError> {
         let name = Name::new(environment, Digest::of(&[]))?;
-        let spool = self.0.folder.spool(&name).await;
-        Ok(Box::new(spool.inspect_err(|why| failed("upload", &name, why))?))
+        let spool = self.0.holders.spool(&name).await;
+        spool.inspect_err(|why| failed("upload", &name, why))
     }
 
     async fn put_upload(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
@@ -293,9 +259,8 @@ impl FileStore for Files {
     }
 
     async fn is_safe(&self, name: &Name) -> Result<bool, FileError> {
-        let (first, mut holders) = self.holders();
-        holders.push(first);
-        let ask = |holder: Holder| {
+        let holders = self.holders();
+        let ask = |holder: Arc<dyn Holder>| {
             let (files, name) = (self.clone(), name.clone());
             // The answers that this call does not wait for still tell the leader of a server that is down.
             tokio::spawn(async move {
@@ -323,8 +288,7 @@ impl FileStore for Files {
         };
         let files = self.clone();
         let deleted = tokio::spawn(async move {
-            let (first, mut holders) = files.holders();
-            holders.push(first);
+            let holders = files.holders();
             let pass = || join_all(holders.iter().map(|holder| holder.delete(names.clone())));
             let mut answers = pass().await;
             // Copies may have arrived during the first pass: see `copy`.
@@ -341,6 +305,11 @@ impl FileStore for Files {
 
     async fn get(&self, name: &Name) -> Result<Parts, FileError> {
         let found = self.find(name).await;
+        // Clients may ask for any digest, but only for those photos that the state names.
+        let is_missed = name.upload.is_some() && matches!(found, Err(FileError::Missing(_)));
+        if is_missed && self.is_news(name) {
+            self.sweep_soon(name);
+        }
         found.inspect_err(|why| failed("get", name, why))
     }
 
@@ -371,19 +340,7 @@ impl FileStore for Files {
         leader: ReplicaId,
         request: v1::GalleryRequest,
     ) -> Result<v1::GalleryReply, ApiError> {
-        let peer = self.peers().remove(&leader);
-        let peer =
-            peer.ok_or_else(|| from_status(Status::unavailable("the leader's address is not known here")))?;
-        let passed = v1::PassedGalleryRequest {
-            hello: Some(self.0.roster.hello(leader)),
-            request: Some(request),
-        };
-        peer.call(
-            PASS_ON_TIMEOUT,
-            |mut client| async move { client.ask(passed).await },
-        )
-        .await
-        .map_err(from_status)
+        self.0.holders.ask_leader(leader, request).await
     }
 }
 
@@ -391,7 +348,7 @@ impl FileStore for Files {
 ///
 /// The deletion of an upload may overtake its copy. So a copy that finds its source gone deletes itself. A copy that
 /// still finds it has arrived before the second pass of [`FileStore::discard`].
-async fn copy(from: &Holder, to: &Holder, name: &Name) -> Result<(), FileError> {
+async fn copy(from: &dyn Holder, to: &dyn Holder, name: &Name) -> Result<(), FileError> {
     let deleted = || FileError::Unavailable("the file was deleted while it was copied".to_owned());
     to.put(name, from.get(name).await?.ok_or_else(deleted)?).await?;
     if name.upload.is_some() && !from.missing(vec![name.clone()]).await?.is_empty() {
@@ -401,15 +358,12 @@ async fn copy(from: &Holder, to: &Holder, name: &Name) -> Result<(), FileError> 
     Ok(())
 }
 
-/// The bucket that holds the files, if there is one.
-fn bucket(config: &Config, folder: &Arc<Folder>) -> Option<Arc<Bucket>> {
-    let (name, prefix) = parse_bucket(config.files.bucket.as_deref()?)?;
-    Some(Arc::new(Bucket {
-        buckets: Buckets::new(config.cloud.home(), Access::or_local(config.cloud.socket())),
-        name,
-        prefix,
-        folder: folder.clone(),
-    }))
+/// Splits sorted names into lists that one call can carry.
+fn batches<'a>(names: impl IntoIterator<Item = &'a Name>) -> Vec<Vec<Name>> {
+    let names: Vec<Name> = names.into_iter().cloned().collect();
+    let environments = names.chunk_by(|a, b| a.environment == b.environment);
+    let lists = environments.flat_map(|all| all.chunks(DIGESTS_MAX));
+    lists.map(<[Name]>::to_vec).collect()
 }
 
 /// Logs and counts a failure of the store. A caller's own mistake is none.

@@ -199,6 +199,7 @@ async fn restore_into(
 async fn restore_from_place(staged: &Config, backup: &RestoreConfig, token: &str) -> Result<(), Failure> {
     let source = Source {
         place: backup.place(),
+        opened: None,
         key: None,
         cluster: backup.cluster.clone(),
         until: Until::of(backup.at, backup.index),

@@ -9,16 +9,16 @@ pub(crate) fn config() -> Config {
     Config::parse(text, std::path::Path::new("c.toml")).expect("a configuration")
 }
 
-/// A file store whose folder is gone.
-pub(crate) fn files(roster: Arc<Roster>) -> Files {
+/// Holders whose folder is gone.
+pub(crate) fn holders(roster: Arc<Roster>) -> ConfiguredHolders {
     let dir = tempfile::tempdir().expect("a folder");
     let data_dir = dir.path().to_owned();
-    Files::open(&Config { data_dir, ..config() }, roster).expect("it is empty")
+    ConfiguredHolders::open(&Config { data_dir, ..config() }, roster).expect("it is empty")
 }
 
 /// The door for agents, with the guard and the service behind it.
 pub(crate) fn agents(roster: Arc<Roster>, handle: &Handle) -> AgentStreams {
-    let files = files(roster.clone());
+    let files = Files::new(holders(roster.clone()));
     let host = ThisServer {
         backups: Default::default(),
         config: Arc::new(config()),

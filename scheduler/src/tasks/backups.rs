@@ -1,4 +1,4 @@
-//! Automatic backups: what the leader does for each place. Start with [`start`]; `drivers::backups` has the format.
+//! Automatic backups: what the leader does for each place. Start with [`lead`]; `drivers::backups` has the format.
 //!
 //! Each place has a [`Copier`] of its own, so one that is away delays no other. A copier does three things side by side:
 //! it copies the log, it copies [`files`], and it makes, expires and tests [`full`] backups. All that it must remember
@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use rebound_core::query::{GetLineage, Lineage};
 use rebound_core::types::{Index, Time};
-use rebound_service::backend::{Consistency, FIRST_ADMIN, Name, Node, Origin, wall_us};
+use rebound_service::backend::{Consistency, FIRST_ADMIN, FileUsage, Host, Name, Node, Origin};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -23,15 +23,16 @@ use crate::drivers::backups::{
 use crate::drivers::credentials::KeptAuthority;
 use crate::drivers::files::Files;
 use crate::drivers::store::Disk;
-use crate::node::Handle;
 
 mod files;
 mod full;
 mod health;
+mod places;
 mod test;
 
 pub use health::Health;
 use health::Step;
+pub use places::{ConfiguredPlaces, Findings, Places};
 
 /// The pause after a failure. It doubles with each further one, up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_secs(1);
@@ -40,47 +41,19 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 const FILES_WAIT: Duration = Duration::from_secs(5);
 
 /// The parts of a server that backups use.
-struct Sources {
-    config: Arc<Config>,
-    handle: Handle,
-    disk: Weak<Disk>,
-    files: Files,
-    health: Health,
+pub struct Sources {
+    pub config: Arc<Config>,
+    pub node: Arc<dyn Node>,
+    pub host: Arc<dyn Host>,
+    pub disk: Weak<Disk>,
+    pub files: Files,
+    pub usage: Arc<dyn FileUsage>,
+    pub places: Arc<dyn Places>,
+    pub health: Health,
 }
 
-/// Saves backups whenever this server leads, if it has a place for them. Must be called within a tokio runtime.
-pub fn start(config: &Arc<Config>, handle: &Handle, disk: &Arc<Disk>, files: &Files) -> Health {
-    let health = Health::new(config.backups.is_on());
-    if health.is_on() {
-        tokio::spawn(run(Sources {
-            config: config.clone(),
-            handle: handle.clone(),
-            disk: Arc::downgrade(disk),
-            files: files.clone(),
-            health: health.clone(),
-        }));
-    }
-    health
-}
-
-/// Runs until the server stops.
-async fn run(server: Sources) {
-    let mut leader = server.handle.watch_leader();
-    loop {
-        // An interrupted test restore leaves its folder.
-        let _ = tokio::fs::remove_dir_all(server.config.data_dir.join(test::SCRATCH)).await;
-        let leads = *leader.borrow_and_update() == Some(server.config.id());
-        tokio::select! {
-            () = lead(&server), if leads => {}
-            changed = leader.changed() => if changed.is_err() {
-                return;
-            },
-        }
-        server.health.clear();
-    }
-}
-
-async fn lead(server: &Sources) {
+/// Saves backups to all places. This server must lead; call [`Health::clear`] when that ends.
+pub async fn lead(server: &Sources) {
     let (places, testing) = (&server.config.backups.place, Mutex::new(()));
     server.health.begin(places.iter().map(|place| place.url.clone()));
     let mut copiers = Vec::new();
@@ -98,6 +71,7 @@ async fn serve(server: &Sources, settings: &PlaceConfig, testing: &Mutex<()>) {
             Ok(copier) => {
                 server.health.note(&settings.url, Step::Open, Ok(()));
                 tokio::select! {
+                    biased;
                     () = copier.copy_log().boxed() => {}
                     () = copier.copy_files().boxed() => {}
                     () = copier.keep_fulls().boxed() => {}
@@ -115,10 +89,6 @@ async fn back_off(pause: &mut Duration) {
 }
 
 impl Sources {
-    fn node(&self) -> &(dyn Node + 'static) {
-        &self.handle
-    }
-
     fn origin(&self) -> Origin {
         Origin::internal(FIRST_ADMIN.1, &format!("server {}", self.config.server))
     }
@@ -127,7 +97,7 @@ impl Sources {
     async fn lineage(&self) -> Result<Lineage, String> {
         loop {
             let read = self
-                .node()
+                .node
                 .read(self.origin(), Consistency::Current, GetLineage)
                 .await;
             if let (Some(lineage), _) = read.map_err(|error| error.to_string())? {
@@ -180,7 +150,7 @@ impl<'a> Copier<'a> {
         settings: &'a PlaceConfig,
         testing: &'a Mutex<()>,
     ) -> Result<Copier<'a>, String> {
-        let (lineage, place) = (server.lineage().await?, Place::open(settings)?);
+        let (lineage, place) = (server.lineage().await?, server.places.open(settings)?);
         let history = History::new(&place, &History::id_of(&lineage.cluster, lineage.founded));
         let found = match history.head().await? {
             Ok(head) if !history.has_full(head.full).await? => {
@@ -207,7 +177,7 @@ impl<'a> Copier<'a> {
                 history.folder, head.recipient
             ));
         }
-        if head.index > server.handle.status().status.applied {
+        if head.index > server.node.status().status.applied {
             return Err(format!(
                 "{} has entries that this cluster lacks: another cluster was restored with the same token. Name a new place",
                 history.folder
@@ -240,7 +210,7 @@ impl<'a> Copier<'a> {
         let mut head = self.head.lock().await;
         let mut next = head.clone();
         change(&mut next);
-        next.written_us = wall_us();
+        next.written_us = self.server.host.wall_us();
         if next.begun_us == 0 {
             next.begun_us = next.written_us;
         }
@@ -279,6 +249,7 @@ impl<'a> Copier<'a> {
                 }
             }
             tokio::select! {
+                biased;
                 () = sleep_until(begun + every) => {}
                 () = self.log_wanted.notified() => {}
             }
@@ -297,7 +268,11 @@ impl<'a> Copier<'a> {
             return Ok(Copied::PlaceIsEmptied);
         }
         let now = self.server.lineage().await?.now;
-        let status = self.server.handle.status().status;
+        let status = self.server.node.status().status;
+        // A restore takes each segment that it finds, also before the head counts it. So the files go first.
+        let mut files = self.files_index.subscribe();
+        let has_files = async { files.wait_for(|files| *files >= status.applied).await.is_ok() };
+        let _ = timeout(FILES_WAIT, has_files).await;
         let mut index = head.index;
         while index < status.applied {
             let entries = self.server.entries(index, status.applied).await?;
@@ -323,11 +298,6 @@ impl<'a> Copier<'a> {
                     .await?;
             }
         }
-        let mut files = self.files_index.subscribe();
-        let _ = timeout(FILES_WAIT, async {
-            files.wait_for(|files| *files >= index).await.is_ok()
-        })
-        .await;
         self.update_head(|head| head.reach(index, now.max(status.now)))
             .await?;
         Ok(Copied::Log)

@@ -17,6 +17,11 @@ pub fn uploads_lack_copies(photos: Option<usize>) {
     gauge!("rebound_uploads_lacking_copies").set(photos.map_or(f64::NAN, |photos| photos as f64));
 }
 
+/// Sets how many files the state names and the store lacks.
+pub fn files_lost(files: usize) {
+    gauge!("rebound_files_lost").set(files as f64);
+}
+
 /// Counts a failure of the file store: `full`, `unavailable`, `damaged` or `sweep`.
 pub fn file_failure(kind: &'static str) {
     counter!("rebound_file_failures_total", "kind" => kind).increment(1);

@@ -209,6 +209,8 @@ pub const GROUPS: &[Group] = groups! {
         Gauge rebound_files_lacking_copies;
         /// Revisions of reports, catalogues and other documents that the leader could not read. The log names them
         Gauge rebound_documents_damaged;
+        /// Photos, pictures and files of facts that the state names and the file store lacks. The log names them
+        Gauge rebound_files_lost;
         /// Reports that were taken in as head office's facts
         Counter rebound_insight_visits_total;
         /// Failures to write facts or to copy them to the bucket; the log says why

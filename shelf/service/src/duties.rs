@@ -4,10 +4,8 @@
 use std::sync::Arc;
 
 use rebound_core::replica::DocumentTask;
-use rebound_core::types::ReplicaId;
 use rebound_service::backend::ReportWork;
-use rebound_service::while_leading;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::service::ShelfService;
@@ -43,8 +41,8 @@ impl ShelfService {
         }
     }
 
-    /// Keeps the facts of the last `days` days up to date whenever this server leads.
-    pub async fn keep_facts(self: Arc<Self>, days: u32, leader: watch::Receiver<Option<ReplicaId>>) {
-        while_leading(self.host.id(), leader, || self.facts.lead(days)).await;
+    /// Keeps the facts of the last `days` days up to date. This server must lead.
+    pub async fn keep_facts(&self, days: u32) {
+        self.facts.lead(days).await;
     }
 }

@@ -183,6 +183,25 @@ impl Facts {
             .await
     }
 
+    /// Empties the documents that are damaged. Returns the months among them.
+    pub(crate) async fn replace_damaged(&self, environment: &str) -> Result<Vec<String>, NodeError> {
+        let (documents, mut months) = (&self.documents, Vec::new());
+        for (name, revision, _) in documents.list(environment, PREFIX).await? {
+            let (read, empty) = if name == PROGRESS {
+                (documents.json::<EntryId>(environment, &name, 0).await.err(), "0")
+            } else {
+                (documents.json::<Days>(environment, &name, 0).await.err(), "{}")
+            };
+            if let Some(NodeError::Unreadable(_)) = read {
+                documents
+                    .put(environment, &name, revision, empty.into(), Finish::default())
+                    .await?;
+                months.extend((name != PROGRESS).then(|| name[PREFIX.len()..].to_owned()));
+            }
+        }
+        Ok(months)
+    }
+
     pub(crate) async fn backlog(&self, environment: &str) -> Result<Backlog, NodeError> {
         let (_, since) = self.documents.json::<EntryId>(environment, PROGRESS, 0).await?;
         let mut backlog = Backlog {

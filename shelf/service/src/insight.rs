@@ -9,6 +9,7 @@ use rebound_insight::invent::Market;
 use rebound_insight::{Day, Query, Scan, View};
 use rebound_proto::v1;
 use rebound_service::authz::{ADMIN, OPERATE, READ};
+use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, CallContext, calls};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -134,9 +135,10 @@ async fn rebuild(
     let (facts, environment) = (&service.facts, call.environment());
     facts.today().await?;
     let _writing = facts.writing.lock().await;
-    facts.set_progress(environment, 0).await?;
+    // The progress goes back first, so that a rebuild that is cut off leaves no gap.
+    unless_damaged(facts.set_progress(environment, 0).await)?;
     service.revisions.note_stored(environment);
-    let mut lost_days = Vec::new();
+    let mut lost_days = facts.replace_damaged(environment).await?;
     for (date, mut day) in facts.days(environment).await? {
         let digests: Vec<_> = day.all().into_iter().map(|file| file.digest).collect();
         let lost = service.files.missing(environment, &digests).await?;

@@ -11,7 +11,7 @@ use rebound_core::state::visits::{
     REPLACES_LABEL, REPORT, Summary, VisitCommand, VisitRef, VisitState, label,
 };
 use rebound_service::backend::NodeError;
-use rebound_service::documents::{DocumentStore, LEVEL};
+use rebound_service::documents::{DocumentStore, LEVEL, unless_damaged};
 use rebound_shelf::report::{Basis, Report};
 use rebound_shelf::visit::{Answer, Visit};
 use serde::{Deserialize, Serialize};
@@ -148,10 +148,6 @@ impl Reports {
             self.pictures.taught_before(environment, view),
             self.last_range(environment, &view.row.id)
         );
-        // Both only weigh doubts.
-        if let Some(why) = taught.as_ref().err().or(last.as_ref().err()) {
-            tracing::warn!(environment, visit = view.row.id, %why, "a report is made without learnt pictures or the store's last visit");
-        }
         let mut visit = Visit {
             id: view.row.id.clone(),
             name: record.name.clone(),
@@ -163,8 +159,9 @@ impl Reports {
             partial: state == VisitState::Partial || record.archived,
             replacements: view.jobs.iter().filter_map(replacement).collect(),
             reported: view.reported.clone(),
-            taught: taught.unwrap_or_default(),
-            last: last.unwrap_or_default(),
+            // Both only weigh doubts, and their damage has an alarm.
+            taught: unless_damaged(taught)?,
+            last: unless_damaged(last)?,
             answers,
         };
         let ids = photos::PhotoIds::of(&view.jobs);

@@ -1,9 +1,12 @@
 //! Puts the shelf's parts together.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use rebound_service::Service;
+use rebound_service::backend::Digest;
+use tokio::sync::Mutex;
 
 use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
@@ -31,6 +34,8 @@ pub struct ShelfService {
     pub(crate) doubts: Doubts,
     pub(crate) strip_budget: StripBudget,
     pub(crate) fault_cache: FaultCache,
+    /// The pictures of each kept revision of each environment's catalogue. Reading a catalogue takes long.
+    pub(crate) pack_shots: Mutex<BTreeMap<String, BTreeMap<u64, Vec<Digest>>>>,
 }
 
 impl ShelfService {
@@ -63,6 +68,7 @@ impl ShelfService {
             doubts: Doubts::new(documents, &revisions),
             strip_budget: StripBudget::default(),
             fault_cache: FaultCache::default(),
+            pack_shots: Mutex::default(),
             threads,
             catalogues,
             revisions,

@@ -59,7 +59,7 @@ async fn check(
         replaces: request.replaces,
         bytes: Some(request.bytes.max(1)),
     };
-    let known = service.read(call, request.timeout_us, query).await?.is_some();
+    let known = service.read_more(call, query).await?.is_some();
     Ok(v1::CheckUploadReply { known })
 }
 
@@ -106,7 +106,7 @@ async fn add(
         discard_unless_kept(service, call, name).await;
     }
     let repeated = added?;
-    let photos = states::of(service, call, timeout_us, &view, "", Some(&request.photo)).await;
+    let photos = states::of(service, call, &view, "", Some(&request.photo)).await;
     let photo = photos.map_err(ApiError::after_write)?.pop();
     Ok(v1::AddUploadReply { photo, repeated })
 }
@@ -126,7 +126,7 @@ async fn add_once(
         replaces: photo.replaces.clone(),
         bytes: photo.file.map(|file| file.id.bytes.into()),
     };
-    match service.read(call, timeout_us, query).await? {
+    match service.read_more(call, query).await? {
         Some(known) if known.sent.fingerprint == photo.fingerprint => return Ok(true),
         Some(_) => return Err(CommandError::Conflict { what: "photo" }.into()),
         None => {}
@@ -184,7 +184,7 @@ async fn list(
     let view = service
         .visit(call, request.timeout_us, VisitRef::Id(request.visit))
         .await?;
-    let photos = states::of(service, call, request.timeout_us, &view, &request.language, None).await?;
+    let photos = states::of(service, call, &view, &request.language, None).await?;
     Ok(v1::ListUploadsReply { photos })
 }
 
@@ -197,9 +197,7 @@ async fn get(
         .visit(call, request.timeout_us, VisitRef::Id(request.visit))
         .await?;
     let visit = view.row.id;
-    let photos = service
-        .read(call, request.timeout_us, GetVisitPhotos { visit })
-        .await?;
+    let photos = service.read_more(call, GetVisitPhotos { visit }).await?;
     let photo = photos.into_iter().find(|one| one.photo.sent.id == request.photo);
     let file = kept_file(photo.as_ref().map(|one| &one.photo), &request.photo)?;
     Ok(service
@@ -238,7 +236,7 @@ async fn delete(
     }
     let query = GetVisitPhotos { visit: visit.clone() };
     let before = service
-        .read(call, timeout_us, query)
+        .read_more(call, query)
         .await?
         .into_iter()
         .map(|one| one.photo);

@@ -76,7 +76,7 @@ fn millionths(value: u64) -> f64 {
 }
 
 #[rustfmt::skip]
-const FIGURES: [Figure; 20] = [
+const FIGURES: [Figure; 21] = [
     Figure { name: "silent_servers", unit: "", limits: [Above(0.0), Off], words: "silent servers: {}",
         value: |v| Some(v.silent_servers.len() as f64) },
     Figure { name: "late", unit: "", limits: [Above(0.0), Above(1_000.0)], words: "late photos: {}",
@@ -117,6 +117,8 @@ const FIGURES: [Figure; 20] = [
         value: |v| v.authority_left_us.map(millionths) },
     Figure { name: "token", unit: "s", limits: [Below(7.0 * DAY), Off], words: "a token expires in {}",
         value: |v| v.token_left_us.map(millionths) },
+    Figure { name: "lost", unit: "", limits: [Off, Above(0.0)], words: "lost files and damaged documents: {}",
+        value: |v| Some(v.lost as f64) },
 ];
 
 /// A limit that the user has set for a figure.
@@ -204,12 +206,12 @@ pub fn judge(vitals: &VitalsReply, warning: &[Threshold], critical: &[Threshold]
             .map(|id| format!("server {id} does not answer")),
     );
     // A plugin's text is one line, which ends at the first bar.
-    parts.extend(
-        vitals
-            .backup_failures
-            .first()
-            .map(|why| why.replace(['|', '\n'], " ")),
-    );
+    let causes = vitals
+        .backup_failures
+        .first()
+        .into_iter()
+        .chain(vitals.losses.first());
+    parts.extend(causes.map(|why| why.replace(['|', '\n'], " ")));
     parts.push(format!(
         "server {} leads, {} of {} answer; workers: {}, waiting photos: {}",
         vitals.leader,
@@ -285,6 +287,17 @@ mod tests {
             text.starts_with("an authority expires") && text.contains("; late photos: 1; workers: 0;"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_loss_is_critical_and_named() {
+        let vitals = VitalsReply {
+            lost: 1,
+            losses: vec!["a photo is lost: north/1".into()],
+            ..VitalsReply::default()
+        };
+        let (state, text) = judged(&vitals, "", "");
+        assert!(state == State::Critical && text.contains("north/1"), "{text}");
     }
 
     #[test]

@@ -119,6 +119,7 @@ impl SourceArgs {
     fn source(&self) -> Result<Source, Failure> {
         Ok(Source {
             place: self.place.config()?,
+            opened: None,
             key: self.key.clone(),
             cluster: self.cluster.clone(),
             until: Until::of(self.at, self.index),

@@ -1,6 +1,6 @@
 //! The file store as the service sees it. Start with [`FileStore`] and [`Name`].
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::{fmt, io};
 
@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use rebound_core::query::ListKeptUploads;
 use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::{Fate, UploadId, UploadedFile};
 use rebound_core::types::{Caller, ReplicaId, Time};
@@ -61,6 +62,8 @@ pub trait FileStore: Send + Sync {
     fn announce(&self, name: Name);
     /// Has a file deleted soon, unless something still refers to it.
     async fn retire(&self, name: Name);
+    /// On the leader: how many files the state names and the store lacks, and a sentence for at most `max` of them.
+    fn losses(&self, max: usize) -> (usize, Vec<String>);
     /// How many files were stored through this server since it started.
     fn puts(&self) -> u64;
     /// Passes a worker's question on to the leader, on the connection for files.
@@ -89,16 +92,22 @@ pub trait UploadFates: Send + Sync {
     async fn deletions(&self) -> Result<Option<u64>, RequestError>;
     /// One name for each deletion since that number was `count`; `None` if some are not known.
     async fn deleted_after(&self, count: u64) -> Result<Option<Vec<Name>>, RequestError>;
+    /// A page of the files that the state keeps, and the query for the next page.
+    async fn kept(&self, page: ListKeptUploads)
+    -> Result<(Vec<Name>, Option<ListKeptUploads>), RequestError>;
 }
 
-/// Tells the file store which files it must keep.
+/// Tells the file store and the backups which files they must keep.
 #[async_trait]
-pub trait FileUsage: Send {
-    /// The files that an environment refers to.
-    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, NodeError>;
-    /// Forgets what it remembers about other environments than these.
-    fn retain(&mut self, environments: &BTreeSet<String>);
+pub trait FileUsage: UploadFates {
+    /// The environments that may refer to files.
+    async fn environments(&self) -> Result<Vec<String>, NodeError>;
+    /// The files that an environment refers to, without uploaded photos.
+    async fn used(&self, environment: &str) -> Result<UsedFiles, NodeError>;
 }
+
+/// For each file: what an alarm about its loss calls it, or `None` if nobody would miss it.
+pub type UsedFiles = BTreeMap<Digest, Option<&'static str>>;
 
 /// Why a call of the file store failed.
 #[derive(Clone, Debug, thiserror::Error)]

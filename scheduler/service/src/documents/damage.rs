@@ -38,6 +38,12 @@ impl Damage {
 }
 
 impl DocumentStore {
+    /// A sentence for each revision whose alarm lasts.
+    pub(crate) fn damaged(&self) -> Vec<String> {
+        let sentence = |key: &Key| format!("{} is damaged", topic(key));
+        self.damage.with(|known| known.iter().map(sentence).collect())
+    }
+
     /// Repeats the alarms, and ends them. This server must lead.
     pub(crate) async fn watch_damage(&self) {
         let end_alarms = async {

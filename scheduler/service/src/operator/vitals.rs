@@ -11,6 +11,9 @@ use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::service::Service;
 
+/// How many losses get a sentence of their own.
+const LOSSES_NAMED: usize = 100;
+
 pub(super) async fn vitals(
     service: &Service,
     call: &CallContext,
@@ -26,7 +29,10 @@ pub(super) async fn vitals(
         .filter_map(|one| rebound_tls::expiry(one))
         .min();
     let backups = host.backups();
+    let (damaged, (files, sentences)) = (service.documents.damaged(), service.files.losses(LOSSES_NAMED));
     Ok(v1::VitalsReply {
+        lost: (damaged.len() + files) as u64,
+        losses: damaged.into_iter().chain(sentences).take(LOSSES_NAMED).collect(),
         leader: host.id().0,
         servers: host.members().len() as u64,
         silent_servers: silent.iter().map(|id| id.0).collect(),

@@ -31,7 +31,7 @@ use super::streams::first_message;
 use crate::config::Config;
 use crate::doors::conn_limits::{ConnLimits, Remote};
 use crate::drivers::credentials;
-use crate::drivers::files::Folder;
+use crate::drivers::files::Holder;
 use crate::drivers::peers::Peers as Outgoing;
 use crate::drivers::peers::roster::{PEER_PROTOCOL, Roster};
 use crate::drivers::status::to_status;
@@ -56,7 +56,7 @@ pub struct PeerService {
     presence: Arc<Presence>,
     snapshot_bytes: u64,
     disk: Weak<Disk>,
-    folder: Arc<Folder>,
+    folder: Arc<dyn Holder>,
     agents: AgentStreams,
     /// Folder with this server's credentials.
     credentials: PathBuf,
@@ -81,7 +81,7 @@ impl PeerService {
         peers: Arc<Outgoing>,
         senders: &Senders,
         disk: Weak<Disk>,
-        folder: Arc<Folder>,
+        folder: Arc<dyn Holder>,
         agents: AgentStreams,
     ) -> PeerService {
         PeerService {

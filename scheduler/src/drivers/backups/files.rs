@@ -23,15 +23,15 @@ const GONE_AT_ONCE: usize = 2;
 /// encrypted: the leader reads it, and has only public keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileList {
-    /// The files that the store has too. Empty for uploaded photos, since the state lists them.
+    /// The files that the store has too, or that the state names. Empty for uploaded photos, since the state lists them.
     pub kept: BTreeSet<String>,
     /// The files that have left the store, each with the time at which that was noticed.
     pub gone: BTreeMap<String, Time>,
 }
 
 impl FileList {
-    /// The list for a history with the files `copied`, if the store has the files `stored`. Also returns the copies that
-    /// no restore needs any more, since they left the store before the `oldest` full backup.
+    /// The list for a history with the files `copied`, if the store has or should have the files `stored`. Also returns
+    /// the copies that no restore needs any more, since they left the store before the `oldest` full backup.
     pub fn next(
         &self,
         copied: &BTreeSet<Name>,
@@ -101,7 +101,7 @@ impl History {
             zstd.include_checksum(true)?;
             zstd.compress(&serde_json::to_vec(&list)?)
         };
-        let packed = super::place::blocking(pack).await?;
+        let packed = super::storage::blocking(pack).await?;
         self.folder.put(&list_path(shard), packed.into()).await
     }
 }

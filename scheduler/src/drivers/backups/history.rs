@@ -48,7 +48,9 @@ impl History {
 
     /// Writes a piece.
     pub async fn write(&self, sealer: &Sealer, path: &str, content: Vec<u8>) -> Result<(), String> {
-        self.folder.put(path, sealer.seal(content).await?).await
+        self.folder
+            .put(path, sealer.seal(&self.folder, content).await?)
+            .await
     }
 
     /// Reads a piece. The inner error says that it is missing or damaged.
@@ -56,7 +58,7 @@ impl History {
         let Some(piece) = self.folder.get(path).await? else {
             return Ok(Err(format!("{}{path} is missing", self.folder)));
         };
-        let content = opener.open(piece).await;
+        let content = opener.open(&self.folder, piece).await;
         Ok(content.map_err(|why| format!("{}{path} is damaged, or not for this key: {why}", self.folder)))
     }
 

@@ -1,18 +1,14 @@
-//! The encryption of pieces, with the program age, as for [backup files](crate::drivers::backup). A [`Sealer`] makes
-//! pieces, and an [`Opener`] reads them.
+//! The keys of a place. A [`Sealer`] makes pieces, and an [`Opener`] reads them.
 
-use std::ffi::OsStr;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use bytes::Bytes;
 use tempfile::NamedTempFile;
-use tokio::io::AsyncWriteExt as _;
 
-use super::place::{OBJECT_BYTES_MAX, Place, blocking};
+use super::place::Place;
+use super::storage::{OBJECT_BYTES_MAX, blocking};
 use crate::config::{BackupsConfig, PlaceConfig};
-use crate::drivers::backup::{age_program, not_started};
 
 /// The path of a place's own private key.
 pub const KEY: &str = "key";
@@ -42,18 +38,14 @@ impl Sealer {
                     && may_create
                     && !place.has(KEY).await?
                 {
-                    let new = run("age-keygen", &[], &[]).await?;
+                    let new = place.cipher.new_key().await?;
                     place.put_secret_once(KEY, new.into(), kms_key).await?;
                 }
                 let lost = || format!("{place}{KEY} is missing; put it back, or name a new place");
                 place.get(KEY).await?.ok_or_else(lost)?
             }
         };
-        let public = run("age-keygen", &["-y".as_ref()], &private).await?;
-        let mut recipients: Vec<String> = String::from_utf8_lossy(&public)
-            .lines()
-            .map(str::to_owned)
-            .collect();
+        let mut recipients = place.cipher.public_keys(&private).await?;
         recipients.extend(config.recipients.iter().cloned());
         Ok(Sealer { recipients })
     }
@@ -64,13 +56,9 @@ impl Sealer {
     }
 
     /// Compresses and encrypts.
-    pub async fn seal(&self, content: Vec<u8>) -> Result<Bytes, String> {
+    pub async fn seal(&self, place: &Place, content: Vec<u8>) -> Result<Bytes, String> {
         let packed = blocking(move || zstd::bulk::compress(&content, LEVEL)).await?;
-        let mut arguments: Vec<&OsStr> = Vec::new();
-        for key in &self.recipients {
-            arguments.extend([OsStr::new("--recipient"), OsStr::new(key)]);
-        }
-        Ok(run("age", &arguments, &packed).await?.into())
+        Ok(place.cipher.encrypt(&self.recipients, &packed).await?.into())
     }
 }
 
@@ -102,9 +90,8 @@ impl Opener {
     }
 
     /// The content of a piece. Fails if a single bit of it has changed.
-    pub async fn open(&self, piece: Vec<u8>) -> Result<Vec<u8>, String> {
-        let arguments = ["--decrypt".as_ref(), "--identity".as_ref(), self.key.as_os_str()];
-        let packed = run("age", &arguments, &piece).await?;
+    pub async fn open(&self, place: &Place, piece: Vec<u8>) -> Result<Vec<u8>, String> {
+        let packed = place.cipher.decrypt(&self.key, &piece).await?;
         drop(piece);
         blocking(move || {
             let mut content = Vec::new();
@@ -114,28 +101,4 @@ impl Opener {
         })
         .await
     }
-}
-
-/// Pipes `input` through one of age's programs.
-async fn run(program: &str, arguments: &[&OsStr], input: &[u8]) -> Result<Vec<u8>, String> {
-    let mut command = tokio::process::Command::new(age_program(program));
-    command.args(arguments).kill_on_drop(true);
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = command.spawn().map_err(|error| not_started(error).to_string())?;
-    let mut stdin = child.stdin.take().expect("it is piped");
-    let (written, output) = tokio::join!(
-        async move { stdin.write_all(input).await },
-        child.wait_with_output()
-    );
-    let output = output.map_err(|error| format!("{program}: {error}"))?;
-    if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let first = said.lines().next().map(str::to_owned);
-        return Err(first.unwrap_or_else(|| format!("{program} ended with {}", output.status)));
-    }
-    written.map_err(|error| format!("{program}: {error}"))?;
-    Ok(output.stdout)
 }

@@ -41,9 +41,11 @@ const FREE_BYTES_MIN: u64 = 512 * 1024 * 1024;
 const FILES_NAMED_MAX: usize = 10;
 
 /// What to restore.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Source {
     pub place: PlaceConfig,
+    /// That place, if the caller has opened it.
+    pub opened: Option<Place>,
     /// The file with the private key; `None`: the place has its own.
     pub key: Option<PathBuf>,
     /// The id of the cluster, or its beginning. Needed only if the place has backups of unrelated clusters.
@@ -217,7 +219,10 @@ struct Run {
 impl Run {
     /// Chooses the history and the entry to reach.
     fn plan(source: &Source, scratch: &Path) -> Result<Run, String> {
-        let place = Place::open(&source.place)?;
+        let place = source
+            .opened
+            .clone()
+            .map_or_else(|| Place::open(&source.place), Ok)?;
         let history = wait(History::choose(
             &place,
             source.cluster.as_deref(),
@@ -422,6 +427,11 @@ impl Run {
         let uploads = state
             .uploaded_files()
             .filter_map(|(environment, file)| Name::of_upload(environment, file).ok());
+        // A running cluster's head follows its newest segment within moments. That is no fault of the backups.
+        let needed = match (&purpose, &self.head) {
+            (Purpose::Verify(_), Some(head)) => head.index.min(self.done.index),
+            _ => self.done.index,
+        };
         let fetched = wait(files::fetch(
             &self.history,
             &self.opener,
@@ -430,11 +440,7 @@ impl Run {
             purpose,
         ))?;
         let done = &mut self.done;
-        if let Some(head) = self
-            .head
-            .as_ref()
-            .filter(|head| head.files_index < head.index.min(done.index))
-        {
+        if let Some(head) = self.head.as_ref().filter(|head| head.files_index < needed) {
             done.problems.push(format!(
                 "files that came after entry {} may be missing: the cluster was still copying them",
                 head.files_index

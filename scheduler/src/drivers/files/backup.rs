@@ -5,18 +5,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use rebound_service::backend::{FileError, Name, Parts};
+use rebound_service::backend::{FileError, FileUsage, Name, NodeError, Parts};
 use tokio::sync::broadcast;
 
+use super::bucket::Bucket;
+use super::folder::Folder;
 use super::holder::Holder;
-use super::{Files, Folder, bucket, parts};
+use super::{Files, parts, uploads};
 use crate::config::Config;
 
 impl Files {
     /// The uploaded photos in this shard; without one, all other files.
     pub async fn list(&self, shard: Option<u32>) -> Result<BTreeSet<Name>, FileError> {
-        let (first, mut holders) = self.holders();
-        holders.push(first);
+        let holders = self.holders();
         let (mut names, mut errors) = (BTreeSet::new(), Vec::new());
         for list in join_all(holders.iter().map(|holder| holder.list(shard))).await {
             match list {
@@ -41,15 +42,42 @@ impl Files {
     }
 }
 
+/// Those of the files that the state names, whether or not the store has them. `in_doubt` decides where a damaged
+/// document hides that.
+pub async fn in_use(
+    names: BTreeSet<Name>,
+    usage: &dyn FileUsage,
+    in_doubt: impl Fn(&&Name) -> bool,
+) -> Result<BTreeSet<Name>, NodeError> {
+    let others = Vec::from_iter(names.iter().filter(|name| name.upload.is_none()).cloned());
+    let mut named = uploads::sort(names, usage).await?.keep;
+    let environments = Vec::from_iter(others.chunk_by(|a, b| a.environment == b.environment));
+    for names in environments {
+        match usage.used(&names[0].environment).await {
+            Ok(used) => named.extend(
+                names
+                    .iter()
+                    .filter(|name| used.contains_key(&name.digest))
+                    .cloned(),
+            ),
+            Err(NodeError::Unreadable(_)) => named.extend(names.iter().filter(&in_doubt).cloned()),
+            Err(why) => return Err(why),
+        }
+    }
+    Ok(named)
+}
+
 /// The file store of a server that does not run yet: its bucket, or else its own folder.
-pub struct OfflineFiles(Holder);
+pub struct OfflineFiles(Box<dyn Holder>);
 
 impl OfflineFiles {
     /// Opens the store. Blocks. No quota holds: a restore to an earlier time brings later files too, until the sweep.
     pub fn open(config: &Config) -> Result<OfflineFiles, FileError> {
         let folder = Arc::new(Folder::open(&config.data_dir, &config.files.without_quotas())?);
-        let bucket = bucket(config, &folder).map(Holder::Bucket);
-        Ok(OfflineFiles(bucket.unwrap_or(Holder::Folder(folder))))
+        Ok(OfflineFiles(match Bucket::of(config, &folder) {
+            Some(bucket) => Box::new(bucket),
+            None => Box::new(folder),
+        }))
     }
 
     /// Like [`Files::list`].

@@ -7,10 +7,11 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::TryStreamExt as _;
 use rebound_service::backend::{Digest, FileError, Name, Parts, SHARDS, Spool};
 use tokio::io::AsyncWriteExt as _;
 
+use super::holder::Holder;
 use super::parts;
 use crate::config::FilesConfig;
 use crate::telemetry;
@@ -196,10 +197,10 @@ impl Folder {
         Ok(received)
     }
 
-    /// Stores a file, and returns when it is synced to the disk. If the folder has the file, `parts` is not read.
-    pub async fn put(self: &Arc<Self>, name: &Name, parts: Parts) -> Result<(), FileError> {
+    /// Stores a file, and returns when it is synced to the disk. Unless it `replaces` a copy, it leaves one as it is.
+    async fn store(self: &Arc<Self>, name: &Name, parts: Parts, replaces: bool) -> Result<(), FileError> {
         let path = self.root.join(name.path());
-        if !tokio::fs::try_exists(&path).await? {
+        if replaces || !tokio::fs::try_exists(&path).await? {
             let received = self.receive(name, parts).await?;
             let path = path.clone();
             blocking(move || {
@@ -208,10 +209,10 @@ impl Folder {
                 std::fs::File::open(&received.path)?.sync_all()?;
                 std::fs::create_dir_all(path.parent().unwrap_or(&path))?;
                 let _used = received.folder.used();
-                if !path.try_exists()? {
-                    std::fs::rename(&received.path, &path)?;
-                    received.counted = 0;
-                }
+                let before = absent(std::fs::metadata(&path))?;
+                std::fs::rename(&received.path, &path)?;
+                // Dropping it then gives back the room of the copy that was there.
+                received.counted = before.map_or(0, |file| file.len() + FILE_OVERHEAD);
                 Ok(())
             })
             .await?;
@@ -228,42 +229,6 @@ impl Folder {
         blocking(sync).await
     }
 
-    /// A file's content; `None` if the folder lacks it. A damaged file is deleted when the stream ends, so that the
-    /// next call finds another server's copy.
-    pub async fn get(self: &Arc<Self>, name: &Name) -> Result<Option<Parts>, FileError> {
-        let Some(file) = absent(tokio::fs::File::open(self.root.join(name.path())).await)? else {
-            return Ok(None);
-        };
-        let (folder, name) = (self.clone(), name.clone());
-        let parts = parts::verified(name.digest, parts::of_reader(file)).map_err(move |error| {
-            let FileError::Damaged(digest) = error else {
-                return error;
-            };
-            telemetry::file_failure("damaged");
-            let deleted = folder.delete_one(&name);
-            let deleted = deleted.map_or_else(|why| format!("no: {why}"), |_| "yes".to_owned());
-            tracing::error!(environment = name.environment, %digest, deleted, "a file on this disk is damaged");
-            FileError::Unavailable(format!("this server's copy of file {digest} was damaged"))
-        });
-        Ok(Some(parts.boxed()))
-    }
-
-    /// Those of the files that the folder lacks.
-    pub async fn missing(self: &Arc<Self>, mut names: Vec<Name>) -> Result<Vec<Name>, FileError> {
-        let root = self.root.clone();
-        blocking(move || {
-            names.retain(|name| !root.join(name.path()).is_file());
-            Ok(names)
-        })
-        .await
-    }
-
-    /// Deletes those of the files that the folder has.
-    pub async fn delete(self: &Arc<Self>, names: Vec<Name>) -> Result<(), FileError> {
-        let folder = self.clone();
-        blocking(move || names.iter().try_for_each(|name| folder.delete_one(name))).await
-    }
-
     fn delete_one(&self, name: &Name) -> io::Result<()> {
         let (path, mut used) = (self.root.join(name.path()), self.used());
         if let Some(file) = absent(std::fs::metadata(&path))? {
@@ -272,11 +237,46 @@ impl Folder {
         }
         Ok(())
     }
+}
 
-    /// The uploaded photos in this shard; without one, all other files.
-    pub async fn list(&self, shard: Option<u32>) -> Result<Vec<Name>, FileError> {
+#[tonic::async_trait]
+impl Holder for Arc<Folder> {
+    async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        self.store(name, parts, false).await
+    }
+
+    async fn replace(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        self.store(name, parts, true).await
+    }
+
+    async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError> {
+        let file = tokio::fs::File::open(self.root.join(name.path())).await;
+        Ok(absent(file)?.map(parts::of_reader))
+    }
+
+    async fn missing(&self, mut names: Vec<Name>) -> Result<Vec<Name>, FileError> {
+        let root = self.root.clone();
+        blocking(move || {
+            names.retain(|name| !root.join(name.path()).is_file());
+            Ok(names)
+        })
+        .await
+    }
+
+    async fn delete(&self, names: Vec<Name>) -> Result<(), FileError> {
+        let folder = self.clone();
+        blocking(move || names.iter().try_for_each(|name| folder.delete_one(name))).await
+    }
+
+    async fn list(&self, shard: Option<u32>) -> Result<Vec<Name>, FileError> {
         let root = self.root.clone();
         blocking(move || list(&root, shard)).await
+    }
+}
+
+impl std::fmt::Display for Folder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("this server")
     }
 }
 
@@ -309,7 +309,7 @@ fn list(root: &Path, shard: Option<u32>) -> io::Result<Vec<Name>> {
 }
 
 /// Turns "not found" into `None`.
-fn absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
@@ -354,6 +354,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::drivers::files::Verified;
 
     fn open(dir: &Path) -> Arc<Folder> {
         let config = FilesConfig {
@@ -433,13 +434,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_file_is_an_error_once_and_then_missing() {
+    async fn a_damaged_copy_counts_as_missing_and_stays_until_a_good_one_comes() {
         let dir = tempfile::tempdir().unwrap();
         let folder = open(dir.path());
-        let name = put(&folder, "north", 1).await.unwrap();
-        std::fs::write(folder.root.join(name.path()), "rot").unwrap();
-        let parts = folder.get(&name).await.unwrap().unwrap();
+        let name = Name::new("north", Digest::of(b"whole")).unwrap();
+        let (holder, path) = (Verified::of(folder.clone()), folder.root.join(name.path()));
+        holder.put(&name, parts::of_bytes("whole".into())).await.unwrap();
+        let used = folder.used().clone();
+        std::fs::write(&path, "whale").unwrap();
+        let parts = holder.get(&name).await.unwrap().unwrap();
         assert!(parts.try_collect::<Vec<_>>().await.is_err());
-        assert!(folder.get(&name).await.unwrap().is_none());
+        assert!(holder.get(&name).await.unwrap().is_none() && path.exists());
+        holder.put(&name, parts::of_bytes("whole".into())).await.unwrap();
+        assert_eq!(holder.list(None).await.unwrap(), [name]);
+        assert_eq!(*folder.used(), used);
     }
 }

@@ -1,21 +1,21 @@
 //! The leader's care of the file store: it copies each file to every server, and deletes files that nothing refers to.
-//! Start with [`run`].
+//! Start with [`lead`].
 //!
 //! The leader keeps in memory since when a file is unused. A new leader counts from its own first sweep, so a failover
 //! delays a deletion and never hastens one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::iter;
-use rebound_core::types::ReplicaId;
-use rebound_service::backend::{DIGESTS_MAX, FileError, FileUsage, Name};
-use tokio::sync::watch;
+use rebound_service::backend::{FileError, FileUsage, Name, UsedFiles};
+use tokio::time::Instant;
 
-use super::Files;
 use super::holder::Holder;
+use super::{Files, batches};
 use crate::telemetry;
 
 /// How long a file that nothing refers to is kept. An import sends its pictures long before its catalogue.
@@ -30,33 +30,14 @@ const COPIES_AT_ONCE: usize = 8;
 /// A sweep gives a server up when this many copies to it have failed.
 const FAILURES_MAX: usize = 32;
 
-/// Sweeps whenever this server leads. Runs until the server stops.
-pub async fn run(
-    files: Files,
-    mut usage: Box<dyn FileUsage>,
-    mut leader: watch::Receiver<Option<ReplicaId>>,
-) {
-    loop {
-        let leads = *leader.borrow_and_update() == Some(files.0.roster.own());
-        tokio::select! {
-            () = lead(&files, &mut *usage), if leads => {}
-            changed = leader.changed() => if changed.is_err() {
-                return;
-            },
-        }
-        files.0.unused.lock().await.clear();
-        telemetry::files_lack_copies(Some(0));
-    }
-}
-
-async fn lead(files: &Files, usage: &mut dyn FileUsage) {
-    let mut members = files.0.roster.watch();
+/// Sweeps again and again. This server must lead.
+pub async fn lead(files: &Files, usage: &dyn FileUsage) {
+    let mut members = files.0.holders.watch();
     let mut pause = PAUSE;
     telemetry::files_lack_copies(None);
     loop {
         members.mark_unchanged();
-        let (first, mut holders) = files.holders();
-        holders.insert(0, first);
+        let holders = files.holders();
         let is_done = sweep(files, &holders, usage).await;
         let next = if is_done { EVERY } else { pause };
         pause = if is_done { PAUSE } else { EVERY.min(pause * 2) };
@@ -65,6 +46,7 @@ async fn lead(files: &Files, usage: &mut dyn FileUsage) {
             files.0.wake.notified().await;
         };
         tokio::select! {
+            biased;
             () = tokio::time::sleep(next) => {}
             () = woken => {}
             Ok(()) = members.changed() => {
@@ -76,33 +58,32 @@ async fn lead(files: &Files, usage: &mut dyn FileUsage) {
 }
 
 /// Publishes how many of `all` files would not survive the loss of a server.
-fn count_unsafe(files: &Files, held: &[(&Holder, BTreeSet<Name>)], all: &BTreeSet<Name>) {
+fn count_unsafe(files: &Files, held: &[(&dyn Holder, BTreeSet<Name>)], all: &BTreeSet<Name>) {
     let needed = files.copies_needed();
     let is_unsafe = |name: &&Name| held.iter().filter(|(_, names)| names.contains(name)).count() < needed;
     telemetry::files_lack_copies(Some(all.iter().filter(is_unsafe).count()));
 }
 
 /// Sweeps once. False if something failed.
-async fn sweep(files: &Files, holders: &[Holder], usage: &mut dyn FileUsage) -> bool {
+async fn sweep(files: &Files, holders: &[Arc<dyn Holder>], usage: &dyn FileUsage) -> bool {
     let mut problems = Vec::new();
-    let mut held: Vec<(&Holder, BTreeSet<Name>)> = Vec::new();
+    let mut held: Vec<(&dyn Holder, BTreeSet<Name>)> = Vec::new();
     for (holder, list) in holders
         .iter()
         .zip(join_all(holders.iter().map(|holder| holder.list(None))).await)
     {
         match list {
-            Ok(names) => held.push((holder, names.into_iter().collect())),
+            Ok(names) => held.push((&**holder, names.into_iter().collect())),
             Err(why) => problems.push(format!("the files of {holder} cannot be listed: {why}")),
         }
     }
     let mut all: BTreeSet<Name> = held.iter().flat_map(|(_, names)| names).cloned().collect();
     count_unsafe(files, &held, &all);
-    // Without files there is nothing to copy, and a server that does not answer is reported elsewhere.
-    if all.is_empty() && files.0.bucket.is_none() {
-        return problems.is_empty();
+    let mut environments: BTreeSet<String> = all.iter().map(|name| name.environment.clone()).collect();
+    match usage.environments().await {
+        Ok(all) => environments.extend(all),
+        Err(why) => problems.push(format!("the environments are unknown: {why}")),
     }
-    let environments: BTreeSet<String> = all.iter().map(|name| name.environment.clone()).collect();
-    usage.retain(&environments);
     let mut used = BTreeMap::new();
     for environment in environments {
         match usage.used(&environment).await {
@@ -112,25 +93,28 @@ async fn sweep(files: &Files, holders: &[Holder], usage: &mut dyn FileUsage) -> 
             )),
         }
     }
+    if let Err(why) = find_lost(files, &used, &all).await {
+        problems.push(format!("whether files are lost is unknown: {why}"));
+    }
+    // Without files there is nothing to copy, and a server that does not answer is reported elsewhere.
+    if all.is_empty() && !files.0.holders.is_bucket() {
+        return problems.is_empty();
+    }
     let is_unused = |name: &&Name| {
         used.get(&name.environment)
-            .is_some_and(|used| !used.contains(&name.digest))
+            .is_some_and(|used| !used.contains_key(&name.digest))
     };
     let due = mark(
         &mut *files.0.unused.lock().await,
         all.iter().filter(is_unused),
         Instant::now(),
     );
-    let batches: Vec<&[Name]> = due
-        .chunk_by(|a, b| a.environment == b.environment)
-        .flat_map(|all| all.chunks(DIGESTS_MAX))
-        .collect();
-    for names in batches {
-        problems.extend(delete(files, &held, names).await);
+    for names in batches(&due) {
+        problems.extend(delete(files, &held, &names).await);
     }
     all.retain(|name| due.binary_search(name).is_err());
     for (holder, names) in &mut held {
-        problems.extend(fill(files, holder, names, &all).await.err());
+        problems.extend(fill(files, *holder, names, &all).await.err());
     }
     count_unsafe(files, &held, &all);
     for why in &problems {
@@ -138,6 +122,28 @@ async fn sweep(files: &Files, holders: &[Holder], usage: &mut dyn FileUsage) -> 
         tracing::warn!(why, "the sweep of the file store is incomplete; it is repeated");
     }
     problems.is_empty()
+}
+
+/// Raises the alarm for the files that are `used`, and neither `listed` nor there now.
+async fn find_lost(
+    files: &Files,
+    used: &BTreeMap<String, UsedFiles>,
+    listed: &BTreeSet<Name>,
+) -> Result<(), FileError> {
+    let mut lost = BTreeMap::new();
+    for (environment, used) in used {
+        for (digest, what) in used {
+            let name = Name::new(environment, *digest)?;
+            lost.extend(what.filter(|_| !listed.contains(&name)).map(|what| (name, what)));
+        }
+    }
+    let absent = files.absent(lost.keys().cloned().collect()).await?;
+    lost.retain(|name, _| absent.contains(name));
+    files.set_lost(
+        |name| name.upload.is_none() && used.contains_key(&name.environment),
+        lost,
+    );
+    Ok(())
 }
 
 /// Makes `marks` list exactly the unused files, and returns in their order those that may be deleted now.
@@ -157,7 +163,7 @@ fn mark<'a>(
 }
 
 /// Deletes those of one environment's files that nobody has asked for meanwhile. Returns what has failed.
-async fn delete(files: &Files, held: &[(&Holder, BTreeSet<Name>)], names: &[Name]) -> Vec<String> {
+async fn delete(files: &Files, held: &[(&dyn Holder, BTreeSet<Name>)], names: &[Name]) -> Vec<String> {
     let marks = files.0.unused.lock().await;
     let names: Vec<Name> = names
         .iter()
@@ -182,7 +188,7 @@ async fn delete(files: &Files, held: &[(&Holder, BTreeSet<Name>)], names: &[Name
 /// Copies to a holder those of `all` files that it lacks, and adds them to `has`.
 pub(super) async fn fill(
     files: &Files,
-    holder: &Holder,
+    holder: &dyn Holder,
     has: &mut BTreeSet<Name>,
     all: &BTreeSet<Name>,
 ) -> Result<(), String> {

@@ -1,26 +1,28 @@
 //! The leader's care of uploaded photos: it deletes those that the state has given up, and copies the others to every
-//! server. Start with [`run`].
+//! server. Start with [`lead`].
 //!
 //! There may be millions of them. So they lie apart from other files, in [`SHARDS`] folders, and a round takes one
 //! folder at a time. The state alone says what to delete, and a new leader begins with a round, so a failover delays
 //! nothing. S3 bills each list, so between its rounds a bucket's files are deleted by name.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
+use rebound_core::query::ListKeptUploads;
 use rebound_core::reply::RequestError;
-use rebound_core::state::uploads::Fate;
-use rebound_core::types::ReplicaId;
-use rebound_service::backend::{DIGESTS_MAX, Name, SHARDS, UploadFates};
-use tokio::sync::watch;
+use rebound_core::state::uploads::{Fate, UploadId};
+use rebound_service::backend::{ApiError, DIGESTS_MAX, Name, SHARDS, UploadFates};
+use tokio::time::Instant;
 
-use super::Files;
 use super::holder::Holder;
+use super::losses::LOST_MAX;
 use super::sweep::fill;
+use super::{Files, batches};
 use crate::telemetry;
 
-/// Longest time between two rounds over a bucket.
+/// Longest time between two rounds over a bucket that has lost no photo.
 const BUCKET_EVERY: Duration = Duration::from_secs(86_400);
 /// Longest time between two rounds over folders, and longest pause after any round.
 const EVERY: Duration = Duration::from_secs(3600);
@@ -29,38 +31,28 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// After a round the leader pauses this many times as long as the round took, so rounds take a tenth of the time.
 const PAUSE_FACTOR: u32 = 9;
 
-/// Sweeps whenever this server leads. Runs until the server stops.
-pub async fn run(files: Files, fates: Box<dyn UploadFates>, mut leader: watch::Receiver<Option<ReplicaId>>) {
-    loop {
-        let leads = *leader.borrow_and_update() == Some(files.0.roster.own());
-        tokio::select! {
-            () = lead(&files, &*fates), if leads => {}
-            changed = leader.changed() => if changed.is_err() {
-                return;
-            },
-        }
-        telemetry::uploads_lack_copies(Some(0));
-    }
-}
-
-async fn lead(files: &Files, fates: &dyn UploadFates) {
+/// Sweeps again and again. This server must lead.
+pub async fn lead(files: &Files, fates: &dyn UploadFates) {
     telemetry::uploads_lack_copies(None);
     let mut done: Option<Covered> = None;
     let mut least_pause = LOOK_EVERY;
-    let mut changes = files.0.roster.watch();
+    let mut changes = files.0.holders.watch();
     loop {
         changes.mark_unchanged();
         let (begun, mut pause) = (Instant::now(), LOOK_EVERY);
         match fates.deletions().await {
             Ok(Some(deletions)) => {
-                let (first, mut holders) = files.holders();
-                holders.insert(0, first);
-                let (mishaps, is_billed) = (files.upload_mishaps(), files.0.bucket.is_some());
+                let holders = files.holders();
+                let (mishaps, is_billed) = (files.upload_mishaps(), files.0.holders.is_bucket());
                 let is_covered = match &mut done {
                     Some(covered) if covered.mishaps != mishaps => false,
                     Some(covered) if is_billed => {
-                        covered.at.elapsed() < BUCKET_EVERY
-                            && covered.delete_by_name(&holders[0], fates).await
+                        let every = if files.lost().keys().all(|name| name.upload.is_none()) {
+                            BUCKET_EVERY
+                        } else {
+                            EVERY
+                        };
+                        covered.at.elapsed() < every && covered.delete_by_name(&*holders[0], fates).await
                     }
                     Some(covered) => {
                         covered.at.elapsed() < EVERY
@@ -96,6 +88,21 @@ async fn lead(files: &Files, fates: &dyn UploadFates) {
     }
 }
 
+/// Deletes the damaged copies of photos that the state has given up. No list shows them to the leader, so each server
+/// runs this.
+pub async fn delete_damaged(files: &Files, fates: &dyn UploadFates) {
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let own = files.holders().remove(0);
+        let sorted = sort(BTreeSet::from_iter(own.damaged()), fates).await;
+        for batch in batches(&sorted.unwrap_or_default().delete) {
+            if let Err(why) = own.delete(batch).await {
+                tracing::warn!(%why, "damaged copies of deleted photos stay; it is tried again");
+            }
+        }
+    }
+}
+
 /// What the sweep has seen to, from the last round without a failure on.
 struct Covered {
     /// When that round began.
@@ -108,7 +115,7 @@ struct Covered {
 
 impl Covered {
     /// Deletes what the state has given up meanwhile, without a list. False if a round must do it.
-    async fn delete_by_name(&mut self, holder: &Holder, fates: &dyn UploadFates) -> bool {
+    async fn delete_by_name(&mut self, holder: &dyn Holder, fates: &dyn UploadFates) -> bool {
         let Ok(Some(deleted)) = fates.deleted_after(self.deletions).await else {
             return false;
         };
@@ -117,8 +124,7 @@ impl Covered {
         let Ok(sorted) = sort(self.pending.clone(), fates).await else {
             return false;
         };
-        let gone = Vec::from_iter(sorted.delete);
-        for batch in batches(&gone) {
+        for batch in batches(&sorted.delete) {
             if holder.delete(batch).await.is_err() {
                 return false;
             }
@@ -138,13 +144,13 @@ struct Round {
     lacking_copies: usize,
 }
 
-async fn round(files: &Files, mut holders: Vec<Holder>, fates: &dyn UploadFates) -> Round {
+async fn round(files: &Files, mut holders: Vec<Arc<dyn Holder>>, fates: &dyn UploadFates) -> Round {
     let mut round = Round {
         is_done: true,
         pending: BTreeSet::new(),
         lacking_copies: 0,
     };
-    let (mut problems, mut has_files) = (Vec::new(), false);
+    let (mut problems, mut has_files, mut listed) = (Vec::new(), false, Vec::new());
     for shard in 0..SHARDS {
         let lists = join_all(holders.iter().map(|holder| holder.list(Some(shard)))).await;
         // A holder that does not answer is left out until the next round.
@@ -156,16 +162,26 @@ async fn round(files: &Files, mut holders: Vec<Holder>, fates: &dyn UploadFates)
             }
         }
         has_files |= held.iter().any(|(_, names)| !names.is_empty());
+        let ids = held
+            .iter()
+            .flat_map(|(_, names)| names)
+            .filter_map(|name| name.upload);
+        listed.extend(BTreeSet::from_iter(ids));
         match sweep(files, &mut held, fates, &mut round).await {
             Ok(failures) => problems.extend(failures),
             Err(why) => problems.push(format!("which uploads are kept is unknown: {why}")),
         }
         holders.extend(held.into_iter().map(|(holder, _)| holder));
     }
+    if !holders.is_empty()
+        && let Err(why) = find_lost(files, fates, listed).await
+    {
+        problems.push(format!("whether photos are lost is unknown: {why}"));
+    }
     if let Some(why) = problems.first() {
         round.is_done = false;
         // A server that does not answer is reported elsewhere.
-        if has_files || files.0.bucket.is_some() {
+        if has_files || files.0.holders.is_bucket() {
             telemetry::file_failure("sweep");
             tracing::warn!(
                 why,
@@ -180,7 +196,7 @@ async fn round(files: &Files, mut holders: Vec<Holder>, fates: &dyn UploadFates)
 /// Sweeps one shard, of which each holder has these files. Returns what has failed.
 async fn sweep(
     files: &Files,
-    held: &mut [(Holder, BTreeSet<Name>)],
+    held: &mut [(Arc<dyn Holder>, BTreeSet<Name>)],
     fates: &dyn UploadFates,
     round: &mut Round,
 ) -> Result<Vec<String>, RequestError> {
@@ -189,8 +205,7 @@ async fn sweep(
     round.pending.extend(sorted.pending);
     let mut failures = Vec::new();
     for (holder, names) in held.iter_mut() {
-        let gone: Vec<Name> = names.intersection(&sorted.delete).cloned().collect();
-        for batch in batches(&gone) {
+        for batch in batches(names.intersection(&sorted.delete)) {
             let deleted = holder.delete(batch).await;
             failures.extend(
                 deleted
@@ -198,7 +213,7 @@ async fn sweep(
                     .map(|why| format!("{holder} keeps deleted uploads: {why}")),
             );
         }
-        failures.extend(fill(files, holder, names, &sorted.keep).await.err());
+        failures.extend(fill(files, &**holder, names, &sorted.keep).await.err());
     }
     let needed = files.copies_needed();
     let is_unsafe = |name: &&Name| held.iter().filter(|(_, names)| names.contains(name)).count() < needed;
@@ -206,24 +221,37 @@ async fn sweep(
     Ok(failures)
 }
 
-/// Splits sorted names into lists that one call can carry.
-fn batches(names: &[Name]) -> Vec<Vec<Name>> {
-    let environments = names.chunk_by(|a, b| a.environment == b.environment);
-    environments
-        .flat_map(|all| all.chunks(DIGESTS_MAX))
-        .map(<[Name]>::to_vec)
-        .collect()
+/// Raises the alarm for the photos that the state keeps, and that are neither `listed` nor there now.
+async fn find_lost(
+    files: &Files,
+    fates: &dyn UploadFates,
+    mut listed: Vec<UploadId>,
+) -> Result<(), ApiError> {
+    listed.sort_unstable();
+    let is_unlisted = |name: &Name| name.upload.is_some_and(|id| listed.binary_search(&id).is_err());
+    let mut suspects = BTreeSet::new();
+    let mut next = Some(ListKeptUploads::default());
+    while let Some(page) = next.filter(|_| suspects.len() < LOST_MAX) {
+        let kept;
+        (kept, next) = fates.kept(page).await?;
+        suspects.extend(kept.into_iter().filter(is_unlisted));
+    }
+    // In this order, a photo that is deleted meanwhile is no loss.
+    let absent = sort(files.absent(suspects).await?, fates).await?;
+    let lost = absent.keep.into_iter().map(|name| (name, "a photo"));
+    files.set_lost(|name| name.upload.is_some(), lost.collect());
+    Ok(())
 }
 
 /// Files by their [`Fate`].
 #[derive(Debug, Default, PartialEq)]
-struct Sorted {
-    keep: BTreeSet<Name>,
+pub(super) struct Sorted {
+    pub keep: BTreeSet<Name>,
     delete: BTreeSet<Name>,
     pending: BTreeSet<Name>,
 }
 
-async fn sort(all: BTreeSet<Name>, fates: &dyn UploadFates) -> Result<Sorted, RequestError> {
+pub(super) async fn sort(all: BTreeSet<Name>, fates: &dyn UploadFates) -> Result<Sorted, RequestError> {
     let all: Vec<_> = all
         .into_iter()
         .filter_map(|name| Some((name.upload?, name)))
@@ -244,16 +272,13 @@ async fn sort(all: BTreeSet<Name>, fates: &dyn UploadFates) -> Result<Sorted, Re
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use bytes::Bytes;
     use futures_util::{StreamExt as _, stream};
-    use rebound_core::state::uploads::UploadId;
     use rebound_core::types::Time;
     use rebound_service::backend::Digest;
 
     use super::*;
-    use crate::drivers::files::Folder;
+    use crate::drivers::files::folder::Folder;
 
     /// Decides by the nonce: 0 keeps, 1 deletes, 2 is pending, and others fail.
     struct ByNonce;
@@ -271,6 +296,13 @@ mod tests {
                 .into_iter()
                 .map(|id| fate(id).ok_or(RequestError::Timeout))
                 .collect()
+        }
+
+        async fn kept(
+            &self,
+            _: ListKeptUploads,
+        ) -> Result<(Vec<Name>, Option<ListKeptUploads>), RequestError> {
+            Err(RequestError::Timeout)
         }
 
         async fn deletions(&self) -> Result<Option<u64>, RequestError> {
@@ -308,7 +340,7 @@ mod tests {
     #[tokio::test]
     async fn between_rounds_files_are_deleted_by_name() {
         let dir = tempfile::tempdir().unwrap();
-        let holder = Holder::Folder(Arc::new(Folder::open(dir.path(), &Default::default()).unwrap()));
+        let holder = Arc::new(Folder::open(dir.path(), &Default::default()).unwrap());
         // Only a list would find the last one.
         let all = vec![name(0, 1), name(1, 1), name(2, 0), name(3, 2), name(4, 1)];
         for file in &all {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use rebound_core::command::Command;
 use rebound_core::types::{Index, Time};
-use rebound_service::backend::{Name, Node as _, SHARDS};
+use rebound_service::backend::{Name, SHARDS};
 use tokio::sync::Mutex;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::{Instant, sleep};
@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::health::Step;
 use super::{Copier, PAUSE, back_off};
 use crate::drivers::backups::{FileList, History, PIECE_BYTES, Segment, blocking};
+use crate::drivers::files::in_use;
 
 /// How often the copier looks for new files.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -57,7 +58,7 @@ impl Copier<'_> {
         let (mut shards_left, mut has_gap) = (0..SHARDS, false);
         loop {
             // A file is stored before an entry refers to it. So take the index first, and the files afterwards.
-            let (as_of, last) = (Instant::now(), self.server.handle.status().status.applied);
+            let (as_of, last) = (Instant::now(), self.server.node.status().status.applied);
             let mut names = BTreeSet::new();
             loop {
                 match puts.try_recv() {
@@ -124,13 +125,17 @@ impl Copier<'_> {
     async fn compare(&self, shard: Option<u32>, oldest: Time) -> Result<FileList, String> {
         let mut copied = self.history.files(shard).await?;
         let stored = self.server.files.list(shard).await;
-        let stored = stored.map_err(|error| error.to_string())?;
+        let mut stored = stored.map_err(|error| error.to_string())?;
         if shard.is_some() && copied.is_empty() && stored.is_empty() {
             return Ok(FileList::default());
         }
         let lacking: Vec<Name> = stored.difference(&copied).cloned().collect();
         copied.extend(self.copy(lacking).await?);
         let before = self.history.file_list(shard).await?.unwrap_or_default();
+        let was_kept = |name: &&Name| !before.gone.contains_key(&name.path());
+        // The backups may have the last copy of what the store has lost.
+        let named = in_use(&copied - &stored, &*self.server.usage, was_kept).await;
+        stored.extend(named.map_err(|error| error.to_string())?);
         let (list, expired) = before.next(&copied, &stored, oldest, self.now().await?);
         if shard.is_none() || list != before {
             self.history.set_file_list(shard, &list).await?;

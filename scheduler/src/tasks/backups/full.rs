@@ -11,7 +11,6 @@ use rebound_core::types::{SECOND, Time};
 use rebound_core::write::AuditCalls;
 use rebound_proto::v1;
 use rebound_proto::v1::snapshot_frame::Body;
-use rebound_service::backend::wall_us;
 
 use super::health::Step;
 use super::{Copier, PAUSE, PAUSE_MAX};
@@ -54,6 +53,7 @@ impl Copier<'_> {
                 PAUSE_MAX.min(Duration::from_secs(config.full_every_s.min(config.test_every_s)))
             };
             tokio::select! {
+                biased;
                 () = tokio::time::sleep(look_every), if !is_wanted => {}
                 () = self.full_wanted.notified(), if !is_wanted => is_wanted = true,
                 else => {}
@@ -94,7 +94,7 @@ impl Copier<'_> {
             times: 1,
             ..AuditedCall::default()
         }];
-        if let Err(why) = self.server.node().write(origin, AuditCalls { calls }).await {
+        if let Err(why) = self.server.node.write(origin, AuditCalls { calls }).await {
             tracing::warn!(%why, "the cluster has not noted the time of its backup");
         }
         Ok(true)
@@ -103,7 +103,7 @@ impl Copier<'_> {
     /// Writes the parts of a full backup, with one in memory at a time. Also returns its size before compression.
     async fn save(&self, at: Time) -> Result<(Full, u64), String> {
         let stopping = "this server is stopping";
-        let (message, mut chunks) = self.server.node().backup().await.ok_or(stopping)?;
+        let (message, mut chunks) = self.server.node.backup().await.ok_or(stopping)?;
         let index = read_meta(&message)?.index;
         let (full, mut parts, mut bytes) = (Full { index, at }, 0, 0);
         let mut writer =
@@ -145,7 +145,7 @@ impl Copier<'_> {
             .folder
             .delete(self.history.listing().await?.expired(oldest))
             .await?;
-        let is_old = |time_us: u64| time_us.saturating_add(keep) < wall_us();
+        let is_old = |time_us: u64| time_us.saturating_add(keep) < self.server.host.wall_us();
         if outcome != Some(TestOutcome::Passed) || !is_old(head.begun_us) {
             return Ok(());
         }

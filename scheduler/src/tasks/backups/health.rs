@@ -71,7 +71,7 @@ impl Place {
 }
 
 impl Health {
-    pub(super) fn new(is_on: bool) -> Health {
+    pub fn new(is_on: bool) -> Health {
         Health {
             is_on,
             ..Health::default()
@@ -106,7 +106,7 @@ impl Health {
     }
 
     /// Leaves the alarms to the next leader.
-    pub(super) fn clear(&self) {
+    pub fn clear(&self) {
         for url in std::mem::take(&mut *self.places()).into_keys() {
             set_gauges(&url, Duration::ZERO, 0);
         }
@@ -147,6 +147,7 @@ impl Health {
             }
         };
         tokio::select! {
+            biased;
             () = gauges => {}
             () = self.alarms.clone().repeat() => {}
         }

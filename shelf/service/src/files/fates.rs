@@ -1,58 +1,45 @@
 //! Which uploaded photos the file store must keep.
 
 use async_trait::async_trait;
-use rebound_core::query::{CountDeletions, GetDeletedUploads, GetFates};
+use rebound_core::query::{CountDeletions, GetDeletedUploads, GetFates, ListKeptUploads, Query};
 use rebound_core::reply::RequestError;
-use rebound_core::state::uploads::{Fate, UploadId};
+use rebound_core::state::uploads::{Fate, UploadId, UploadedFile};
 use rebound_service::DEFAULT_ENVIRONMENT;
-use rebound_service::backend::{Consistency, Name, Node, Origin, UploadFates};
+use rebound_service::backend::{Consistency, Name, UploadFates};
 
 use crate::service::ShelfService;
 
-struct Fates {
-    node: std::sync::Arc<dyn Node>,
-}
-
-impl ShelfService {
-    /// What the file store asks before it deletes or copies uploaded photos.
-    pub fn upload_fates(&self) -> Box<dyn UploadFates> {
-        Box::new(Fates {
-            node: self.node.clone(),
-        })
-    }
-}
-
-fn origin() -> Origin {
-    Origin::internal(DEFAULT_ENVIRONMENT, "sweep")
-}
-
 #[async_trait]
-impl UploadFates for Fates {
+impl UploadFates for ShelfService {
     async fn of(&self, files: Vec<UploadId>) -> Result<Vec<Fate>, RequestError> {
-        Ok(self
-            .node
-            .read(origin(), Consistency::Current, GetFates(files))
-            .await?
-            .0)
+        // Any server may answer: one that lags deletes later, and never more.
+        stale(self, GetFates(files)).await
     }
 
     async fn deletions(&self) -> Result<Option<u64>, RequestError> {
-        // A stale read sends no message, so an idle cluster stays idle.
-        Ok(self
-            .node
-            .read(origin(), Consistency::Stale, CountDeletions)
-            .await?
-            .0)
+        stale(self, CountDeletions).await
     }
 
     async fn deleted_after(&self, count: u64) -> Result<Option<Vec<Name>>, RequestError> {
-        let query = GetDeletedUploads(count);
-        let (Some(files), _) = self.node.read(origin(), Consistency::Stale, query).await? else {
-            return Ok(None);
-        };
-        Ok(files
-            .iter()
-            .map(|(environment, file)| Name::of_upload(environment, *file).ok())
-            .collect())
+        let files = stale(self, GetDeletedUploads(count)).await?;
+        Ok(files.and_then(|files| files.iter().map(name).collect()))
     }
+
+    async fn kept(
+        &self,
+        page: ListKeptUploads,
+    ) -> Result<(Vec<Name>, Option<ListKeptUploads>), RequestError> {
+        let (files, next) = stale(self, page).await?;
+        Ok((files.iter().filter_map(name).collect(), next))
+    }
+}
+
+/// A stale read sends no message, so an idle cluster stays idle.
+async fn stale<Q: Query>(service: &ShelfService, query: Q) -> Result<Q::Output, RequestError> {
+    let origin = service.documents.origin(DEFAULT_ENVIRONMENT);
+    Ok(service.node.read(origin, Consistency::Stale, query).await?.0)
+}
+
+fn name((environment, file): &(String, UploadedFile)) -> Option<Name> {
+    Name::of_upload(environment, *file).ok()
 }

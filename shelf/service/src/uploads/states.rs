@@ -8,6 +8,7 @@ use rebound_core::types::JobId;
 use rebound_proto::v1;
 use rebound_proto::v1::visit_photo::State;
 use rebound_service::backend::NodeError;
+use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::report::Language;
 use rebound_shelf::seen::Recognised;
@@ -19,11 +20,11 @@ use crate::upload_memory::Verdict;
 /// How many photos' faults a server remembers. It forgets the oldest photos first.
 const CACHED_MAX: usize = 20_000;
 
-/// The photos of a visit, or `only` the one with this id. An empty `language` means that of the catalogue.
+/// The photos of a visit, or `only` the one with this id. An empty `language` means that of the catalogue. `view` must
+/// be from this call.
 pub(super) async fn of(
     service: &ShelfService,
     call: &CallContext,
-    timeout_us: u64,
     view: &VisitView,
     language: &str,
     only: Option<&str>,
@@ -34,7 +35,7 @@ pub(super) async fn of(
         return Err(ApiError::invalid("language", format!("must be one of {codes}")));
     }
     let (environment, visit) = (call.environment(), view.row.id.clone());
-    let all = service.read(call, timeout_us, GetVisitPhotos { visit }).await?;
+    let all = service.read_more(call, GetVisitPhotos { visit }).await?;
     let mut photos = Vec::new();
     for one in all
         .iter()
@@ -61,7 +62,7 @@ pub(super) async fn of(
         };
         let language = match asked {
             None if !faults.is_empty() => {
-                let index = service.catalogues.index(environment, view.catalogue()).await?;
+                let index = unless_damaged(service.catalogues.index(environment, view.catalogue()).await)?;
                 index.catalogue().language
             }
             _ => asked.unwrap_or_default(),
@@ -132,7 +133,8 @@ async fn judge(
     if result.cause.is_some() {
         return Ok(Err(String::from_utf8_lossy(&result.output.plain()).into_owned()));
     }
-    let index = service.catalogues.index(environment, catalogue).await?;
+    // Reps go on while the catalogue is damaged. Their photos are then judged as without one.
+    let index = unless_damaged(service.catalogues.index(environment, catalogue).await)?;
     let read = move || -> Verdict {
         let seen = Recognised::parse(&result.output.plain()).map_err(|why| why.to_string())?;
         Ok(rebound_shelf::read::shelf(&seen, &index).faults)

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{PeerService, remote, stranger};
 use crate::doors::conn_limits::Remote;
 use crate::doors::grpc::streams::{Replies, content, download, first_message};
-use crate::drivers::files::{Folder, lists};
+use crate::drivers::files::{Holder, lists};
 use crate::drivers::status::to_status;
 
 type Answers<A> = Result<Response<A>, Status>;
@@ -42,7 +42,11 @@ impl PeerService {
     }
 
     /// Checks the caller. Returns this server's folder, and the files that the request names.
-    fn named(&self, request: &v1::CopyRequest, remote: &Remote) -> Result<(&Arc<Folder>, Vec<Name>), Status> {
+    fn named(
+        &self,
+        request: &v1::CopyRequest,
+        remote: &Remote,
+    ) -> Result<(&Arc<dyn Holder>, Vec<Name>), Status> {
         self.is_member(request.hello.as_ref(), remote)?;
         Ok((
             &self.folder,

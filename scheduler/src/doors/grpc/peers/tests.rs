@@ -54,7 +54,7 @@ fn service_of(state: &State, knows: Versions) -> (PeerService, crate::node::Inbo
     let peers = Arc::new(Outgoing::start(roster.clone(), 1 << 20));
     let (senders, inbox) = queues();
     let agents = testing::agents(roster.clone(), &senders.handle);
-    let folder = testing::files(roster.clone()).folder().clone();
+    let folder = testing::holders(roster.clone()).own;
     (
         PeerService::new(&config(), roster, peers, &senders, Weak::new(), folder, agents),
         inbox,

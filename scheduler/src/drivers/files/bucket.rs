@@ -1,0 +1,94 @@
+//! Copies of files in S3.
+
+use std::fmt;
+use std::sync::Arc;
+
+use futures_util::stream::iter;
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use rebound_aws::Access;
+use rebound_aws::s3::Buckets;
+use rebound_service::backend::{FileError, Name, Parts, UPLOADS_FOLDER};
+
+use super::folder::Folder;
+use super::holder::{COPY_TIMEOUT, Holder};
+use super::parts;
+use crate::config::{Config, parse_bucket};
+
+/// How many requests to S3 are made at once for a list of files.
+const S3_REQUESTS: usize = 32;
+
+/// A place in S3.
+pub(super) struct Bucket {
+    buckets: Buckets,
+    name: String,
+    /// Empty, or ends with `/`.
+    prefix: String,
+    /// Where a file is verified before it is uploaded.
+    folder: Arc<Folder>,
+}
+
+impl Bucket {
+    /// The bucket that holds the files, if there is one.
+    pub fn of(config: &Config, folder: &Arc<Folder>) -> Option<Bucket> {
+        let (name, prefix) = parse_bucket(config.files.bucket.as_deref()?)?;
+        Some(Bucket {
+            buckets: Buckets::new(config.cloud.home(), Access::or_local(config.cloud.socket())),
+            name,
+            prefix,
+            folder: folder.clone(),
+        })
+    }
+
+    fn key(&self, name: &Name) -> String {
+        format!("{}{}", self.prefix, name.path())
+    }
+}
+
+#[tonic::async_trait]
+impl Holder for Bucket {
+    async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        let (received, key) = (self.folder.receive(name, parts).await?, self.key(name));
+        s3(self.buckets.upload(&self.name, &key, &received.path)).await
+    }
+
+    async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError> {
+        let content = s3(self.buckets.download(&self.name, &self.key(name))).await?;
+        Ok(content.map(parts::of_reader))
+    }
+
+    async fn missing(&self, names: Vec<Name>) -> Result<Vec<Name>, FileError> {
+        let lacks = |name: Name| async move {
+            let has = s3(self.buckets.has(&self.name, &self.key(&name))).await?;
+            Ok::<_, FileError>((!has).then_some(name))
+        };
+        let lacking = iter(names).map(lacks).buffered(S3_REQUESTS);
+        let lacking = lacking.try_collect::<Vec<_>>().boxed().await?;
+        Ok(lacking.into_iter().flatten().collect())
+    }
+
+    async fn delete(&self, names: Vec<Name>) -> Result<(), FileError> {
+        let delete = |name: Name| async move { s3(self.buckets.delete(&self.name, &self.key(&name))).await };
+        let deleted = iter(names).map(delete).buffered(S3_REQUESTS);
+        deleted.try_collect().boxed().await
+    }
+
+    async fn list(&self, shard: Option<u32>) -> Result<Vec<Name>, FileError> {
+        let prefix = format!("{}{}", self.prefix, Name::folder(shard));
+        let end = format!("{prefix}{UPLOADS_FOLDER}");
+        let keys = s3(self.buckets.keys(&self.name, &prefix, &end)).await?;
+        let name = |key: &String| Name::at(key.strip_prefix(&self.prefix)?);
+        Ok(keys.iter().filter_map(name).collect())
+    }
+}
+
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "s3://{}/{}", self.name, self.prefix)
+    }
+}
+
+async fn s3<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, FileError> {
+    let answer = tokio::time::timeout(COPY_TIMEOUT, request).await;
+    let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {COPY_TIMEOUT:?}")));
+    answer.map_err(|why| FileError::Unavailable(format!("S3: {why}")))
+}

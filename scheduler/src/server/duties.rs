@@ -1,0 +1,50 @@
+//! The background work on visits, files and backups. The simulation of visits runs it too.
+
+use std::sync::Arc;
+
+use rebound_core::types::ReplicaId;
+use rebound_shelf_service::ShelfService;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::drivers::files::{sweep, uploads};
+use crate::tasks::backups::{self, Sources};
+
+/// Keeps facts, daily reports, files and backups whenever this server leads. Runs until the node has ended, which drops
+/// the sender of `leader`.
+pub async fn run_duties(
+    shelf: Arc<ShelfService>,
+    server: Sources,
+    mut leader: watch::Receiver<Option<ReplicaId>>,
+) {
+    let (server, mut duties) = (Arc::new(server), JoinSet::new());
+    let (days, rate) = (
+        server.config.reports.facts_days(),
+        server.config.clock.map_or(1, |clock| clock.rate),
+    );
+    loop {
+        server.places.clean_up().await;
+        let own = server.clone();
+        duties.spawn(async move { uploads::delete_damaged(&own.files, &*own.usage).await });
+        if *leader.borrow_and_update() == Some(server.config.id()) {
+            let own = shelf.clone();
+            duties.spawn(async move { own.keep_facts(days).await });
+            let own = shelf.clone();
+            duties.spawn(async move { own.lead(rate).await });
+            let own = server.clone();
+            duties.spawn(async move { sweep::lead(&own.files, &*own.usage).await });
+            let own = server.clone();
+            duties.spawn(async move { uploads::lead(&own.files, &*own.usage).await });
+            if server.health.is_on() {
+                let own = server.clone();
+                duties.spawn(async move { backups::lead(&own).await });
+            }
+        }
+        if leader.changed().await.is_err() {
+            return;
+        }
+        duties.shutdown().await;
+        server.files.stop_leading().await;
+        server.health.clear();
+    }
+}
