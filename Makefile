@@ -242,6 +242,11 @@ fuzz: quick ## The whole system in simulation, SEEDS=100 fresh seeds of faults, 
 	@echo "fuzz: $(SEEDS) seeds from $(FIRST) on, a few seconds each. Repeat them with: make fuzz FIRST=$(FIRST) SEEDS=$(SEEDS)"
 	@$(ENV) $(REBOUND) sim fuzz --first $(FIRST) --seeds $(SEEDS)
 
+.PHONY: fuzz-visits
+fuzz-visits: setup ## Whole visits with uploads, reports, facts and backups in simulation; SEEDS and FIRST as for fuzz, TRACE=1 shows each event
+	@echo "fuzz-visits: $(SEEDS) seeds from $(FIRST) on, a few seconds each."
+	@$(ENV) FIRST=$(FIRST) SEEDS=$(SEEDS) cargo test $(CARGO_FLAGS) -p rebound-visits --lib visits_come_through_storms -- --nocapture
+
 .PHONY: planted
 planted: setup ## Builds with bugs on purpose, each of which the simulator or tests must find; 15 to 30 minutes
 	@echo "planted: builds with planted bugs, apart from the good binaries, and hunts each, 200 seeds at most. 15 to 30 minutes."

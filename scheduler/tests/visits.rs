@@ -1,12 +1,8 @@
-//! Tests visits with whole servers: what becomes of their reports over time, and across an upgrade.
+//! Tests visits with whole servers: photos by URL, and an upgrade. `tests/visits` has what needs time or faults.
 
-use std::sync::Arc;
-
-use rebound_core::command::{Finish, Part};
 use rebound_core::version::{Build, FIRST, VISITS, Versions};
 use rebound_proto::v1;
 use rebound_proto::v1::shelf_client::ShelfClient;
-use rebound_service::backend::{Node, Origin};
 use rebound_shelf::catalogue::{Catalogue, Product, Store};
 use rebound_shelf::pack::pack;
 use rebound_shelf::report::{Problem, Report};
@@ -61,22 +57,6 @@ impl Shop {
         self.shelf.write_catalogue(write).await.unwrap();
     }
 
-    /// Writes a revision that nothing can decode.
-    async fn damage(&self, name: &str, after: u64) {
-        let part = Part {
-            name: name.to_owned(),
-            after,
-            upload: 0,
-            number: 0,
-            content: "damaged".into(),
-            finish: Some(Finish::default()),
-        };
-        let node: Arc<dyn Node> = Arc::new(self.cluster.handle(self.leader).clone());
-        node.write(Origin::internal("default", "test"), part)
-            .await
-            .unwrap();
-    }
-
     /// Submits photos with the labels of a visit, and waits for their results.
     async fn submit(&self, visit: &str, store: &str, photos: u64) -> u64 {
         let mut request = open_request(photos);
@@ -107,10 +87,9 @@ impl Shop {
         self.cluster.watch_to_end(job).await;
     }
 
-    async fn read(&mut self, visit: &str, refresh: bool) -> Result<Report, Status> {
+    async fn read(&mut self, visit: &str) -> Result<Report, Status> {
         let request = v1::ReportRequest {
             visit: visit.into(),
-            refresh,
             ..Default::default()
         };
         let reply = self.shelf.report(request).await?.into_inner();
@@ -120,17 +99,7 @@ impl Shop {
     }
 
     async fn report(&mut self, visit: &str) -> Report {
-        self.read(visit, false).await.unwrap()
-    }
-
-    async fn answer(&mut self, visit: &str, id: &str) {
-        let answer = v1::AnswerRequest {
-            visit: visit.into(),
-            action: id.into(),
-            verdict: "done".into(),
-            ..Default::default()
-        };
-        self.shelf.answer(answer).await.unwrap();
+        self.read(visit).await.unwrap()
     }
 
     /// Lists the visits once they satisfy `is_ready`.
@@ -174,36 +143,6 @@ impl Shop {
 }
 
 #[test]
-fn a_finished_report_is_history() {
-    runtime().block_on(async {
-        let mut shop = Shop::start(Cluster::start().await).await;
-        let job = shop.submit("monday", "1", 3).await;
-        let first = shop.report("monday").await;
-        shop.import(1).await;
-        assert_eq!(shop.report("monday").await, first);
-        let second = shop.read("monday", true).await.unwrap();
-        assert_eq!((second.revision, second.catalogue), (2, 2));
-
-        shop.expire(job).await;
-        shop.import(2).await;
-        assert_eq!(shop.report("monday").await, second);
-        let refused = shop.read("monday", true).await.unwrap_err();
-        assert!(refused.message().contains("are deleted"), "{refused}");
-        shop.answer("monday", &second.retakes[0].id).await;
-        let answered = shop.report("monday").await;
-        assert_eq!(answered.shelves, second.shelves);
-        assert!(answered.newer_answers && answered.retakes[2].answer.is_some());
-
-        shop.submit("monday", "1", 1).await;
-        assert_eq!(shop.report("monday@1").await, answered);
-        let visits = shop.list(|_| true).await;
-        assert_eq!(visits.len(), 2);
-        assert_eq!(shop.report(&visits[1].visit).await.photos.total, 1);
-        shop.stop().await;
-    });
-}
-
-#[test]
 fn namesakes_have_their_own_reports_and_an_unknown_store_is_named() {
     runtime().block_on(async {
         let mut shop = Shop::start(Cluster::start().await).await;
@@ -216,7 +155,7 @@ fn namesakes_have_their_own_reports_and_an_unknown_store_is_named() {
             let reply = shop.shelf.get_visit(get).await.unwrap().into_inner();
             assert_eq!(reply.unknown_store, is_unknown);
         }
-        let refused = shop.read("monday", false).await.unwrap_err();
+        let refused = shop.read("monday").await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
         for (address, id, photos) in [("monday@1", "monday", 3), ("monday@02", "monday@02", 2)] {
             assert!(refused.message().contains(address), "{refused}");
@@ -265,29 +204,6 @@ fn an_open_visit_is_preliminary_then_partial_and_complete_once_it_is_closed() {
 }
 
 #[test]
-fn answers_show_at_once_and_share_one_revision() {
-    runtime().block_on(async {
-        let mut shop = Shop::start(Cluster::start().await).await;
-        shop.submit("monday", "1", 10).await;
-        let first = shop.report("monday").await;
-        shop.import(1).await;
-        for (count, retake) in (1..).zip(&first.retakes) {
-            shop.answer("monday", &retake.id).await;
-            let report = shop.report("monday").await;
-            let answered = report.retakes.iter().filter(|one| one.answer.is_some());
-            assert_eq!(
-                (answered.count(), report.revision, report.catalogue),
-                (count, 1, 1)
-            );
-        }
-        let stored = shop.read("monday", true).await.unwrap();
-        assert_eq!((stored.revision, stored.newer_answers), (2, false));
-        assert_eq!(stored.retakes.iter().flat_map(|one| &one.answer).count(), 10);
-        shop.stop().await;
-    });
-}
-
-#[test]
 fn reports_outlive_their_jobs_before_the_upgrade_and_give_records_after_it() {
     runtime().block_on(async {
         let before = Versions {
@@ -326,34 +242,6 @@ fn reports_outlive_their_jobs_before_the_upgrade_and_give_records_after_it() {
             .collect();
         assert_eq!(listed, [("late", "1", 2), ("old", "2", 1)]);
         assert_eq!(shop.report("old").await, old);
-        shop.stop().await;
-    });
-}
-
-#[test]
-fn damage_is_data_loss_and_no_report_is_made_from_it() {
-    runtime().block_on(async {
-        let mut shop = Shop::start(Cluster::start().await).await;
-        shop.damage("catalogue", 1).await;
-        let job = shop.submit("monday", "1", 1).await;
-        let refused = shop.read("monday", false).await.unwrap_err();
-        assert_eq!(refused.code(), Code::DataLoss);
-        assert!(refused.message().contains("revision 2 of catalogue"), "{refused}");
-        let get = v1::GetVisitRequest {
-            job,
-            ..Default::default()
-        };
-        let visit = shop.shelf.get_visit(get).await.unwrap().into_inner().visit;
-        assert_eq!(visit.unwrap().report, 0);
-
-        shop.import(2).await;
-        let report = shop.report("monday").await;
-        assert_eq!((report.revision, report.catalogue), (1, 3));
-
-        shop.damage("report/monday", 1).await;
-        let refused = shop.read("monday", false).await.unwrap_err();
-        assert_eq!(refused.code(), Code::DataLoss);
-        assert!(refused.message().contains("report/monday"), "{refused}");
         shop.stop().await;
     });
 }

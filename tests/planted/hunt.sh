@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Plants the bugs in a copy of the source, builds it, and shows that each bug is found: those of bugs/gate.md by tests,
-# all others by the simulator. On a cluster of real processes, the audit must find one of them too, and a loss of power
+# Plants the bugs in a copy of the source, builds it, and shows that each bug is found: those of bugs/gate.md and
+# bugs/shelf.md by tests, all others by the simulator.
+# On a cluster of real processes, the audit must find one of them too, and a loss of power
 # another one. README.md says how the bugs are written.
 #
 # SEEDS=200 bounds the seeds for each bug. With names of bugs as arguments, only the simulator runs, and only for these.
@@ -23,6 +24,10 @@ echo "simulator: the seeds it takes to find each planted bug"
 echo
 echo "tests of rebound-scheduler: bugs in who may do what"
 bash tests/planted/gate.sh "$planted/source" "$target" || failed=1
+
+echo
+echo "simulation of visits: bugs in uploads, reports, facts and backups"
+bash tests/planted/visits.sh "$planted/source" "$target" || failed=1
 
 echo
 echo "auditor: a worker's late results on a cluster with the bug no-fence-check"

@@ -376,33 +376,6 @@ def test_bad_queries_are_refused_and_real_visits_get_no_invented_ones(office: Of
         office.cluster.run("insight", "invent")
 
 
-def test_leaders_that_die_lose_no_facts_and_count_none_twice(
-    new_cluster: Callable[..., Cluster], tmp_path: Path
-) -> None:
-    cluster, dice = new_cluster(), random.Random(1)
-    visits: list[str] = []
-    import_catalogue(cluster, dice)
-    for _ in range(2):
-        leader = cluster.leader()
-        for at in range(10):
-            # Look before the last visit: afterwards, the leader may have written all files already.
-            files = set(leader.data.glob("files/default/*"))
-            visits.append(f"v{len(visits)}")
-            submit(cluster, dice, visits[-1], dice.choice(STORES), FIRST + datetime.timedelta(days=at), ["tea"])
-        report(cluster, visits[-1])
-        # Ten days have new rows. The leader dies when the file of the first is on its disk.
-        cluster.run("insight", "rebuild")
-        until("a new file", lambda: set(leader.data.glob("files/default/*")) - files, pause=0.001)  # noqa: B023
-        leader.kill()
-        cluster.leader()
-        leader.start()
-    reports = [report(cluster, visit) for visit in visits]
-    db = exported(cluster, tmp_path)
-    assert sorted(db.sql("select visit from visits").fetchall()) == sorted((one["visit"],) for one in reports)
-    total = cluster.client().get("/v1/insight/availability?period=all").json()["rows"][0]["figures"]["checked"]["of"]
-    assert total == sum(one["must_stock"]["total"] for one in reports)
-
-
 def test_rebuild_brings_back_facts_whose_files_are_lost_and_old_days_are_not_kept(
     new_cluster: Callable[..., Cluster], tmp_path: Path
 ) -> None:

@@ -19,6 +19,8 @@ const LEFT_OPEN: [&str; 3] = [
 ];
 const LEFT_OPEN_WORDS: [&str; 2] = [concat!("FIX", "ME"), concat!("XX", "X")];
 const SLEEP: &str = concat!("sleep", "(");
+/// The file through which the simulation of visits waits, on a paused clock.
+const PAUSED_CLOCK: &str = "tests/visits/src/world.rs";
 const LINT_OFF: [&str; 2] = [
     concat!("clippy::", "disallowed_methods"),
     concat!("clippy::", "disallowed_types"),
@@ -73,6 +75,10 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     ("rebound-sim", "core pricer proto text"),
     ("rebound-world", "agent core intake pricer proto sim"),
+    (
+        "rebound-visits",
+        "core ec2 insight proto scheduler service shelf shelf-service tls",
+    ),
     ("rebound-console", "api client core pricer proto text"),
     (
         "rebound-dev",
@@ -205,7 +211,7 @@ pub fn left_open(path: &str, text: &str) -> Vec<String> {
 /// it is named `tests.rs` or `…_tests.rs`, or lies in a folder `tests` (except `tests/trials`). In all other files,
 /// checks from the first `#[cfg(test)]` on.
 pub fn sleeps(path: &str, text: &str) -> Vec<String> {
-    let whole = (path.starts_with("tests/") && !path.starts_with("tests/trials/"))
+    let whole = (path.starts_with("tests/") && !path.starts_with("tests/trials/") && path != PAUSED_CLOCK)
         || path.contains("/tests/")
         || path.ends_with("tests.rs");
     let from = if whole {

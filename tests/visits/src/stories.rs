@@ -1,0 +1,273 @@
+//! Single visits over days, and with one fault each.
+
+use bytes::Bytes;
+use rebound_core::command::Finish;
+use rebound_core::limits::{ANSWERS_QUIET, REPORTS_AT_ONCE};
+use rebound_core::types::SECOND;
+use rebound_proto::v1;
+use rebound_service::backend::Digest;
+use rebound_service::{ApiError, ErrorCode};
+use rebound_shelf::report::Report;
+use rebound_shelf_service::insight::Insight;
+use rebound_shelf_service::shelf::Shelf;
+
+use crate::app::{App, call};
+use crate::checks;
+use crate::cluster::{Cluster, Setup};
+use crate::device::Trouble;
+use crate::shop::{self, TENANTS};
+use crate::world::{DAY, HOUR, MINUTE, pass, simulate, wait};
+
+fn story(setup: Setup, tell: impl AsyncFnOnce(&Cluster, &App)) {
+    simulate(1, async {
+        let cluster = Cluster::start(setup).await;
+        let app = App::office(&cluster, TENANTS[0]);
+        app.move_in().await;
+        tell(&cluster, &app).await;
+    });
+}
+
+/// A photo that the rep must take again.
+fn blank() -> Bytes {
+    shop::picture("{}")
+}
+
+impl App<'_> {
+    async fn visit(&self, visit: &str, photos: u32) {
+        self.open(visit, 0, "").await;
+        for id in 0..photos {
+            self.upload(visit, &id.to_string(), "", &blank()).await.unwrap();
+        }
+        self.close(visit).await;
+    }
+
+    /// Makes the visit `monday`, and returns its report.
+    async fn monday(&self, photos: u32) -> Report {
+        self.visit("monday", photos).await;
+        self.finished("monday").await;
+        self.current().await
+    }
+
+    async fn current(&self) -> Report {
+        self.report("monday", 0).await.unwrap()
+    }
+
+    async fn refresh(&self) -> Result<v1::ReportReply, ApiError> {
+        call!(
+            self,
+            Shelf.report,
+            ReportRequest {
+                visit: "monday",
+                refresh: true
+            }
+        )
+    }
+
+    async fn tick_off(&self, id: &str) {
+        call!(
+            self,
+            Shelf.answer,
+            AnswerRequest {
+                visit: "monday",
+                action: id,
+                verdict: "done"
+            }
+        )
+        .unwrap();
+    }
+
+    /// Writes a document's second revision, which nothing can decode.
+    async fn damage(&self, name: &str) {
+        let leader = self.cluster.machines.leader().unwrap().shelf;
+        let written = leader
+            .documents
+            .put(self.tenant, name, 1, "damaged".into(), Finish::default());
+        written.await.unwrap();
+    }
+}
+
+#[test]
+fn a_finished_report_is_history() {
+    story(Setup::ONE, async |_, app| {
+        let first = app.monday(3).await;
+        app.import().await;
+        assert_eq!(app.current().await, first);
+        app.refresh().await.unwrap();
+        let second = app.current().await;
+        assert_eq!((second.revision, second.catalogue), (2, 2));
+
+        pass(8 * DAY).await;
+        app.import().await;
+        assert_eq!(app.current().await, second);
+        let refused = app.refresh().await.unwrap_err();
+        assert!(refused.message.contains("are deleted"), "{refused}");
+        app.tick_off(&second.retakes[0].id).await;
+        let answered = app.current().await;
+        assert_eq!(answered.shelves, second.shelves);
+        assert!(answered.newer_answers && answered.retakes[2].answer.is_some());
+    });
+}
+
+#[test]
+fn answers_show_at_once_and_share_one_revision() {
+    story(Setup::ONE, async |_, app| {
+        let first = app.monday(10).await;
+        app.import().await;
+        let summary = |report: Report| {
+            (
+                report.retakes.iter().flat_map(|one| &one.answer).count(),
+                report.revision,
+                report.catalogue,
+            )
+        };
+        for (count, retake) in (1..).zip(&first.retakes) {
+            app.tick_off(&retake.id).await;
+            assert_eq!(summary(app.current().await), (count, 1, 1));
+        }
+        pass(ANSWERS_QUIET).await;
+        assert_eq!(summary(app.report("monday", 2).await.unwrap()), (10, 2, 1));
+    });
+}
+
+#[test]
+fn a_damaged_catalogue_gives_an_alarm_and_no_report_and_holds_up_no_other_tenant() {
+    story(Setup::ONE, async |cluster, app| {
+        app.damage("catalogue").await;
+        for number in 0..REPORTS_AT_ONCE {
+            app.visit(&number.to_string(), 0).await;
+        }
+        app.visit("monday", 1).await;
+        wait(MINUTE).await;
+        assert!(app.upload("monday", "0", "", &blank()).await.unwrap().repeated);
+        assert_eq!(
+            app.report("monday", 0).await.unwrap_err().code,
+            ErrorCode::DataLoss
+        );
+        assert_eq!(
+            App::vitals(cluster).await.losses,
+            ["revision 2 of catalogue in environment north is damaged"]
+        );
+        assert!(cluster.webhooks.objects().is_empty());
+
+        let other = App::office(cluster, TENANTS[1]);
+        other.move_in().await;
+        assert_eq!(other.monday(1).await.revision, 1);
+
+        app.import().await;
+        wait(MINUTE).await;
+        assert_eq!(app.report("monday", 1).await.unwrap().catalogue, 3);
+        let unused = format!("north/{}", Digest::of(&blank()));
+        cluster.holders()[0].objects().insert(unused.clone(), blank());
+        pass(DAY).await;
+        assert!(
+            !cluster.holders()[0].objects().contains_key(&unused),
+            "the sweep works again"
+        );
+        assert_eq!(App::vitals(cluster).await.lost, 0);
+    });
+}
+
+#[test]
+fn a_damaged_report_is_data_loss() {
+    story(Setup::ONE, async |cluster, app| {
+        app.monday(1).await;
+        app.damage("report/monday").await;
+        assert_eq!(
+            app.report("monday", 0).await.unwrap_err().code,
+            ErrorCode::DataLoss
+        );
+        assert!(App::vitals(cluster).await.losses[0].contains("report/monday"));
+    });
+}
+
+#[test]
+fn a_rebuild_replaces_damaged_lists_of_facts() {
+    story(Setup::ONE, async |cluster, app| {
+        app.monday(1).await;
+        wait(MINUTE).await;
+        app.damage("facts/progress").await;
+        app.damage("facts/2027-01").await;
+        assert_eq!(
+            call!(app, Insight.days, InsightDaysRequest {}).unwrap_err().code,
+            ErrorCode::DataLoss
+        );
+        assert_eq!(
+            call!(app, Insight.rebuild, RebuildInsightRequest {})
+                .unwrap()
+                .lost_days,
+            ["2027-01"]
+        );
+        wait(MINUTE).await;
+        checks::facts(cluster, &checks::stored_reports(cluster).await).await;
+        assert_eq!(App::vitals(cluster).await.lost, 0);
+    });
+}
+
+#[test]
+fn bad_reads_do_not_destroy_the_only_copy() {
+    story(
+        Setup {
+            has_bucket: true,
+            ..Setup::ONE
+        },
+        async |cluster, app| {
+            app.monday(1).await;
+            cluster.holders()[0].suffer(Trouble::Garbles, 100, 10 * SECOND);
+            assert_eq!(app.photo("monday", "0").await, None);
+            pass(2 * HOUR).await;
+            assert_eq!(app.photo("monday", "0").await, Some(blank()));
+            assert_eq!(App::vitals(cluster).await.lost, 0);
+        },
+    );
+}
+
+#[test]
+fn what_the_store_loses_raises_an_alarm_and_stays_in_the_backups() {
+    story(
+        Setup {
+            has_backups: true,
+            ..Setup::ONE
+        },
+        async |cluster, app| {
+            app.monday(1).await;
+            wait(MINUTE).await;
+            let files = std::mem::take(&mut *cluster.holders()[0].objects());
+            pass(4 * DAY).await;
+            let shots = shop::catalogue(app.tenant, 1).1;
+            assert_eq!(
+                App::vitals(cluster).await.lost as usize,
+                shots.len() + 2,
+                "with the photo and its facts"
+            );
+
+            let place = cluster.backups.objects().clone();
+            let (restored, _) = Cluster::restore(place).await.unwrap();
+            let there = App::office(&restored, app.tenant);
+            assert_eq!(there.photo("monday", "0").await, Some(blank()));
+            assert!(there.file(&Digest::of(&shots[0]).to_string()).await.is_some());
+
+            cluster.holders()[0].objects().extend(files);
+            pass(2 * HOUR).await;
+            assert_eq!(App::vitals(cluster).await.lost, 0);
+        },
+    );
+}
+
+#[test]
+fn a_restore_that_goes_beyond_the_head_warns_of_the_files_that_it_may_lack() {
+    story(
+        Setup {
+            has_backups: true,
+            ..Setup::ONE
+        },
+        async |cluster, app| {
+            let mut place = cluster.backups.objects().clone();
+            app.monday(0).await;
+            wait(MINUTE).await;
+            let later = cluster.backups.objects().clone();
+            place.extend(later.into_iter().filter(|(path, _)| path.contains("/log/")));
+            let problems = Cluster::restore(place).await.unwrap().1.problems;
+            assert!(problems.concat().contains("may be missing"), "{problems:?}");
+        },
+    );
+}

@@ -1,0 +1,110 @@
+//! A worker that fetches each photo from any server, and reports what is on it. It never gives up.
+
+use bytes::Bytes;
+use rebound_core::codec::agent;
+use rebound_core::replica::{Answer, DesiredRun, Input, Request};
+use rebound_core::types::{ClusterId, MILLISECOND, SECOND, WorkerId};
+use rebound_proto::v1;
+use rebound_proto::v1::agent_message::Body;
+use rebound_service::backend::{Node as _, Origin};
+use rebound_service::{CallContext, Claims, Principal};
+use rebound_shelf_service::files::WorkerFiles;
+use rebound_tls::Who;
+
+use crate::cluster::Machines;
+use crate::files::whole;
+use crate::shop::recognise;
+use crate::world::{pick, wait};
+
+const NAME: &str = "worker";
+
+pub async fn run(machines: Machines) {
+    let mut session = None;
+    loop {
+        wait(300 * MILLISECOND).await;
+        tokio::select! {
+            biased;
+            _ = turn(&machines, &mut session) => {}
+            () = wait(5 * SECOND) => {}
+        }
+    }
+}
+
+/// Connects to the leader, or reads one photo.
+async fn turn(machines: &Machines, session: &mut Option<(ClusterId, WorkerId)>) -> Option<()> {
+    let node = machines.leader()?.node;
+    let desired = node.desired.lock().unwrap().clone();
+    let (Some(runs), Some((_, worker))) = (desired, session.clone()) else {
+        let hello = hello(session.clone());
+        if let Ok(Answer::Welcome { cluster, worker, .. }) =
+            node.ask(Origin::internal("default", NAME), hello).await
+        {
+            *session = Some((cluster, worker));
+        }
+        return None;
+    };
+    let say = |body| {
+        let message = agent::worker_message(v1::AgentMessage { body: Some(body) });
+        let message = message.unwrap().unwrap();
+        node.send(Input::Worker { worker, message });
+    };
+    say(Body::Heartbeat(v1::Heartbeat::default()));
+    let run = pick(runs)?;
+    let outputs = recognise(&fetch(machines, &run, node.reader.uris(&run).ok()?.uris).await?);
+    let runs = vec![v1::ResultRun {
+        job: run.job.0,
+        given: run.fence.0,
+        count: 1,
+        output_bytes: vec![outputs.len() as u32],
+        outputs,
+        started_us: vec![0],
+        took_us: vec![1_000],
+        ..Default::default()
+    }];
+    say(Body::Results(v1::Results {
+        runs,
+        ..Default::default()
+    }));
+    Some(())
+}
+
+async fn fetch(machines: &Machines, run: &DesiredRun, uri: String) -> Option<Bytes> {
+    let claim = Some(v1::Claim {
+        worker: NAME.to_owned(),
+        job: run.job.0,
+        given: run.fence.0,
+        lease: 0,
+    });
+    let call = CallContext::new(
+        Principal::Holder(Who::Worker(NAME.to_owned())),
+        None,
+        Claims::default(),
+    );
+    let server = pick(machines.running())?;
+    let parts = WorkerFiles(&server.shelf)
+        .photo(&call, v1::WorkerPhotoRequest { claim, uri })
+        .await;
+    whole(parts.ok()?).await.ok()
+}
+
+fn hello(session: Option<(ClusterId, WorkerId)>) -> Request {
+    let hello = v1::Hello {
+        protocol: 1,
+        name: NAME.to_owned(),
+        boot_nonce: 1,
+        slots: 8,
+        resources: Some(v1::Resources {
+            milli_cpu: 16_000,
+            memory_mib: 64_000,
+            gpus: 0,
+        }),
+        recognisers: vec![v1::RecogniserRef {
+            name: "shelf".to_owned(),
+            digest: Bytes::new(),
+        }],
+        version: "simulated".to_owned(),
+        ..Default::default()
+    };
+    let join = Box::new(agent::hello(&hello).unwrap().0);
+    Request::Hello { join, session }
+}
