@@ -8,7 +8,7 @@ use rebound_core::command::Sent;
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
 use rebound_core::write::DocumentSent;
-use rebound_service::backend::{Host, NodeError, Receivers, SendError};
+use rebound_service::backend::{Host, Node, NodeError, Receivers, SendError};
 use rebound_service::daily::{DAILY, Daily};
 use rebound_service::documents::DocumentStore;
 use rebound_service::pauses::pauses;
@@ -51,6 +51,7 @@ pub struct Deliveries {
     pub documents: DocumentStore,
     pub webhooks: Webhooks,
     pub receivers: Arc<dyn Receivers>,
+    pub node: Arc<dyn Node>,
     pub host: Arc<dyn Host>,
     pub daily: Daily,
     pub lanes: Lanes,
@@ -190,7 +191,9 @@ impl Deliveries {
                 self.webhooks.send(environment, webhook, &message).await?
             }
         };
-        let age = Duration::from_micros(self.host.wall_us().saturating_sub(found.document.at.0));
+        // The cluster's clock counts: a wall clock that is set forward would give reports up early.
+        let now = self.node.status().status.now;
+        let age = Duration::from_micros(now.0.saturating_sub(found.document.at.0));
         let is_last = age > GIVE_UP_AFTER;
         Ok(sent.map_or_else(|error| Attempt::Failed { error, is_last }, |()| Attempt::Accepted))
     }

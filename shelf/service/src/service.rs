@@ -49,6 +49,7 @@ impl ShelfService {
             documents: documents.clone(),
             webhooks: scheduler.webhooks.clone(),
             receivers: scheduler.receivers.clone(),
+            node: scheduler.node.clone(),
             host: scheduler.host.clone(),
             daily: scheduler.daily.clone(),
             lanes: Default::default(),

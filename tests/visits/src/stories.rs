@@ -168,6 +168,19 @@ fn a_damaged_catalogue_gives_an_alarm_and_no_report_and_holds_up_no_other_tenant
 }
 
 #[test]
+fn a_report_is_tried_for_a_day_whatever_the_leaders_wall_clock_says() {
+    for (outage, arrivals) in [(20 * HOUR, 1), (40 * HOUR, 0)] {
+        story(Setup::ONE, async |cluster, app| {
+            cluster.webhooks.suffer(Trouble::Refuses, 100, outage);
+            app.monday(1).await;
+            cluster.machines.leader().unwrap().process.state().clock_ahead = 2 * DAY as i64;
+            pass(2 * DAY).await;
+            assert_eq!(cluster.webhooks.objects().len(), arrivals);
+        });
+    }
+}
+
+#[test]
 fn a_damaged_report_is_data_loss() {
     story(Setup::ONE, async |cluster, app| {
         app.monday(1).await;
