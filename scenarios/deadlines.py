@@ -14,7 +14,7 @@ from tables import DEADLINES_TITLE, HERE, PAGE, compare
 
 SCENARIOS = ["trax-burst", "m4-2016-waves", "m4-2016-day"]
 # Scenarios that are played for fewer hours than their file says, to save time.
-HOURS = {"m4-2016-waves": 8}
+HOURS = {"trax-burst": 4, "m4-2016-waves": 8, "m4-2016-day": 4}
 DEADLINES = ["2m", "3m", "5m", "15m", "30m"]
 OTHERS = ["uniform-progress", "keda", "karpenter", "spot-hedge", "tracking-spot", "tracking", "peak-hours", "peak"]
 POLICIES = ["default", *OTHERS]
