@@ -332,7 +332,7 @@ def test_a_confirmed_photo_survives_the_server_that_took_it(
 
     def copies() -> list[int]:
         if bucket:
-            return [bucket.get("", params={"list-type": 2, "prefix": "rebound/"}).text.count("<Key>")]
+            return [bucket.get("", params={"list-type": 2, "prefix": "rebound/~uploads/"}).text.count("<Key>")]
         return [len(stored(server, "default")) for server in cluster.living()]
 
     taker = cluster.leader()
