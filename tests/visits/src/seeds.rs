@@ -141,7 +141,7 @@ async fn in_storm(seed: u64) -> Reports {
     reports
 }
 
-/// The lines of each visit's newest report, without those that depend on timing.
+/// The lines of each visit's first and newest report, without those that depend on timing.
 fn essence(reports: &Reports) -> Vec<String> {
     let (newest, mut lines) = (checks::newest(reports), Vec::new());
     assert_eq!(
@@ -149,7 +149,9 @@ fn essence(reports: &Reports) -> Vec<String> {
         WORKING_DAYS * TENANTS.len() * STORES as usize,
         "W2: a visit has no report"
     );
-    for (visit, report) in newest {
+    let first = reports.iter().filter(|((.., revision), _)| *revision == 1);
+    let first = first.map(|((tenant, visit, _), (_, report))| ((*tenant, visit.as_str()), report));
+    for (visit, report) in first.chain(newest) {
         let json = serde_json::to_string_pretty(report).unwrap();
         let counts = |line: &&str| !line.contains("\"job\":") && !line.contains("\"revision\":");
         lines.extend(
