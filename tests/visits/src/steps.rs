@@ -19,7 +19,8 @@ use crate::world::{simulate, wait};
 /// Time for a new leader to finish what it does at first, and for a report to get its facts.
 const SETTLE: u64 = 5 * SECOND;
 
-/// Makes a visit whose leader dies after `count` steps, or after so many of one kind. Returns that leader.
+/// Makes a visit, and returns its first leader. That leader dies after `count` steps. If `only` names a step, no other
+/// step counts.
 async fn visit(app: &App<'_>, number: u32, count: usize, only: Option<&String>) -> Arc<Process> {
     let (cluster, visit) = (app.cluster, format!("{number:03}"));
     let photo = shop::photo(app.tenant, &mut SmallRng::seed_from_u64(1));
