@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Shows that the seeds of tests/visits find each bug of bugs/shelf.md, or each of those that are named. hunt.sh runs it.
+# Shows that tests/visits finds each bug of bugs/shelf.md, or each of those that are named. hunt.sh runs it.
 #
 #   tests/planted/visits.sh SOURCE-WITH-THE-BUGS TARGET-FOLDER [BUG…]
 set -euo pipefail
@@ -12,7 +12,12 @@ tests="$(cd "$1" && CARGO_BUILD_BUILD_DIR="$2" CARGO_TARGET_DIR="$2/planted" \
   sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -1)"
 # passes BUG SEED
 passes() { REBOUND_PLANT="$1" FIRST="$2" SEEDS=1 "$tests" visits_come_through_storms 2>&1; }
+"$tests" refusals:: >/dev/null || { echo "  the tests fail even without a bug"; exit 1; }
 for bug in $bugs; do
+  if ! REBOUND_PLANT="$bug" "$tests" refusals:: >/dev/null 2>&1; then
+    echo "  found: $bug, by a single refusal"
+    continue
+  fi
   for seed in $(seq "${SEEDS:-200}"); do
     if ! said="$(passes "$bug" "$seed")"; then
       passes "" "$seed" >/dev/null || { echo "  seed $seed fails even without a bug"; exit 1; }

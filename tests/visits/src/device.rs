@@ -1,6 +1,7 @@
 //! Something outside a server that holds objects, and has bad spells: a folder, a bucket, a receiver.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -27,6 +28,8 @@ pub struct Device {
     objects: Mutex<Objects>,
     /// The trouble, the share of calls that meet it in percent, and its end.
     spell: Mutex<Option<(Trouble, u64, u64)>>,
+    /// Which of the next calls it refuses. The very next one is 0.
+    pub refuses: Mutex<Range<usize>>,
 }
 
 impl Device {
@@ -40,6 +43,12 @@ impl Device {
 
     /// The trouble that a call meets now.
     pub fn trouble(&self) -> Option<Trouble> {
+        let mut calls = self.refuses.lock().unwrap();
+        let is_due = calls.contains(&0);
+        *calls = calls.start.saturating_sub(1)..calls.end.saturating_sub(1);
+        if is_due {
+            return Some(Trouble::Refuses);
+        }
         let (trouble, percent, until) = (*self.spell.lock().unwrap())?;
         (now() < until && chance(percent)).then_some(trouble)
     }

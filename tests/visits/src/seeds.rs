@@ -10,6 +10,7 @@ use rebound_core::limits::{ANSWERS_QUIET, LOG_KEEP_ENTRIES, REPORT_AGAIN};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;
 use rebound_service::operator::Operator;
+use rebound_shelf::report::Report;
 use rebound_shelf_service::uploads::Uploads;
 use rebound_tls::Role;
 
@@ -141,9 +142,16 @@ async fn in_storm(seed: u64) -> Reports {
     reports
 }
 
-/// The lines of each visit's first and newest report, without those that depend on timing.
+/// The lines of a report, without those that depend on timing.
+pub fn lines(report: &Report) -> Vec<String> {
+    let json = serde_json::to_string_pretty(report).unwrap();
+    let counts = |line: &&str| !line.contains("\"job\":") && !line.contains("\"revision\":");
+    json.lines().filter(counts).map(str::to_owned).collect()
+}
+
+/// The lines of each visit's first and newest report.
 fn essence(reports: &Reports) -> Vec<String> {
-    let (newest, mut lines) = (checks::newest(reports), Vec::new());
+    let newest = checks::newest(reports);
     assert_eq!(
         newest.len(),
         WORKING_DAYS * TENANTS.len() * STORES as usize,
@@ -151,16 +159,12 @@ fn essence(reports: &Reports) -> Vec<String> {
     );
     let first = reports.iter().filter(|((.., revision), _)| *revision == 1);
     let first = first.map(|((tenant, visit, _), (_, report))| ((*tenant, visit.as_str()), report));
-    for (visit, report) in first.chain(newest) {
-        let json = serde_json::to_string_pretty(report).unwrap();
-        let counts = |line: &&str| !line.contains("\"job\":") && !line.contains("\"revision\":");
-        lines.extend(
-            json.lines()
-                .filter(counts)
-                .map(|line| format!("{visit:?} {line}")),
-        );
-    }
-    lines
+    let named = |(visit, report)| {
+        lines(report)
+            .into_iter()
+            .map(move |line| format!("{visit:?} {line}"))
+    };
+    first.chain(newest).flat_map(named).collect()
 }
 
 fn run(seed: u64) -> Trace {

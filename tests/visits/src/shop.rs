@@ -5,7 +5,7 @@ use bytes::Bytes;
 use rand::Rng;
 use rebound_service::backend::Digest;
 use rebound_shelf::catalogue::{Catalogue, MustStock, Product, Store};
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub const TENANTS: [&str; 2] = ["north", "south"];
 pub const STORES: u32 = 3;
@@ -70,8 +70,12 @@ pub fn photo(tenant: &str, rng: &mut impl Rng) -> Bytes {
             }));
         }
     }
+    photo_of(objects, &format!("{tenant} {}", rng.random::<u64>()))
+}
+
+/// A sharp photo of these objects.
+pub fn photo_of(objects: Vec<Value>, mark: &str) -> Bytes {
     let photo = json!({"width": 1000, "height": 1000, "sharpness": 0.9, "brightness": 0.5});
-    let mark = format!("{tenant} {}", rng.random::<u64>());
     picture(&json!({"objects": objects, "photo": photo, "gallery": "0", "mark": mark}).to_string())
 }
 
