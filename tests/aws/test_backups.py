@@ -392,6 +392,7 @@ def test_a_failed_test_restore_raises_an_alarm_and_the_backups_are_mended(site: 
     head = site.head()
     server.kill()
     head["test"]["at"] -= 3600 * 10**6
+    del head["checksum"]
     site.pieces("head.json")[0].write_text(json.dumps(head))
     restart(server, site.backups(test_every_s=3600))
     until("the alarm", lambda: "the test restore has failed" in server.log.read_text(), PATIENCE)

@@ -7,6 +7,8 @@ use rebound_core::command::Entry;
 use rebound_core::replica::{decode_entry, parse_log_entry};
 use rebound_core::types::{Index, Term, Time};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The path of a history's [`Head`].
 pub const HEAD: &str = "head.json";
@@ -16,6 +18,8 @@ pub const AUTHORITY: &str = "authority";
 pub const PIECE_BYTES: usize = 16 * 1024 * 1024;
 /// The format of heads and segments. This build reads no other.
 const FORMAT: u32 = 1;
+/// The field of a stored head with the checksum of all others.
+const CHECKSUM: &str = "checksum";
 
 /// Says how far a history reaches, so that a reader notices if its end is missing. It is written after the pieces that
 /// it counts, and holds no secret.
@@ -63,9 +67,15 @@ pub enum TestOutcome {
 }
 
 impl Head {
-    /// Reads a head.
+    /// Reads a head. Those of earlier builds have no checksum.
     pub fn parse(json: &[u8]) -> Result<Head, String> {
-        let head: Head = serde_json::from_slice(json).map_err(|error| format!("is damaged: {error}"))?;
+        let damaged = |error| format!("is damaged: {error}");
+        let mut fields: Value = serde_json::from_slice(json).map_err(damaged)?;
+        let said = fields.as_object_mut().and_then(|fields| fields.remove(CHECKSUM));
+        if said.is_some_and(|said| said != checksum(&mut fields)) {
+            return Err("is damaged: its checksum is wrong".to_owned());
+        }
+        let head: Head = serde_json::from_value(fields).map_err(damaged)?;
         check_format(head.format).map(|()| head)
     }
 
@@ -76,14 +86,17 @@ impl Head {
 
     /// The head as it is stored.
     pub fn to_json(&self) -> Bytes {
-        let head = Head {
-            format: FORMAT,
-            ..self.clone()
-        };
-        serde_json::to_vec_pretty(&head)
-            .expect("plain data is always JSON")
-            .into()
+        let mut fields = json!(self);
+        fields["format"] = FORMAT.into();
+        fields[CHECKSUM] = checksum(&mut fields);
+        format!("{fields:#}").into()
     }
+}
+
+/// Sorts the fields, and hashes them. A changed digit is still JSON, and the next leader would keep it for ever.
+fn checksum(fields: &mut Value) -> Value {
+    fields.sort_all_objects();
+    format!("{:016x}", xxh3_64(fields.to_string().as_bytes())).into()
 }
 
 fn check_format(found: u32) -> Result<(), String> {
@@ -302,6 +315,29 @@ mod tests {
     fn log(first: Index, last: Index) -> String {
         let at = Time(last);
         Span { first, last, at }.path()
+    }
+
+    #[test]
+    fn no_changed_bit_gives_another_head() {
+        let head = Head {
+            format: FORMAT,
+            as_of: Time(1_800_000),
+            ..Head::default()
+        };
+        assert_eq!(Head::parse(&head.to_json()).as_ref(), Ok(&head));
+        assert_eq!(
+            Head::parse(&serde_json::to_vec(&head).unwrap()).as_ref(),
+            Ok(&head),
+            "of an earlier build"
+        );
+        for at in 0..head.to_json().len() {
+            let mut json = head.to_json().to_vec();
+            json[at] ^= 1;
+            assert!(
+                Head::parse(&json).ok().is_none_or(|read| read == head),
+                "byte {at}"
+            );
+        }
     }
 
     #[test]
