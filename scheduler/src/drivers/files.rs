@@ -161,39 +161,42 @@ impl Files {
         environment: &str,
         digests: &[String],
     ) -> Result<Vec<String>, FileError> {
-        let holders = self.holders();
         let mut few = Vec::new();
         for names in Name::all(environment, digests)?.chunks(DIGESTS_MAX) {
             self.spare(names).await;
-            let mut found: BTreeMap<Digest, usize> = names.iter().map(|name| (name.digest, 0)).collect();
-            let mut answers: FuturesUnordered<_> = holders
-                .iter()
-                .map(|holder| holder.missing(names.to_vec()))
-                .collect();
-            let mut errors = Vec::new();
-            while !found.is_empty()
-                && let Some(answer) = answers.next().await
-            {
-                match answer {
-                    Ok(mut lacking) => {
-                        lacking.sort();
-                        found.retain(|digest, count| {
-                            *count += usize::from(
-                                lacking.binary_search_by_key(digest, |name| name.digest).is_err(),
-                            );
-                            *count < copies
-                        });
-                    }
-                    Err(error) => errors.push(error),
-                }
-            }
-            if !found.is_empty() {
-                self.heard_enough(errors)
-                    .inspect_err(|why| failed("missing", &names[0], why))?;
-            }
-            few.extend(found.keys().map(Digest::to_string));
+            let found = self.with_fewer_than(copies, names).await;
+            let found = found.inspect_err(|why| failed("missing", &names[0], why))?;
+            few.extend(found.iter().map(|name| name.digest.to_string()));
         }
         Ok(few)
+    }
+
+    /// Likewise for one batch of names. It waits for no holder once all files have enough copies.
+    async fn with_fewer_than(&self, copies: usize, names: &[Name]) -> Result<Vec<Name>, FileError> {
+        let (holders, mut errors) = (self.holders(), Vec::new());
+        let mut found: BTreeMap<&Name, usize> = names.iter().map(|name| (name, 0)).collect();
+        let mut answers: FuturesUnordered<_> = holders
+            .iter()
+            .map(|holder| holder.missing(names.to_vec()))
+            .collect();
+        while !found.is_empty()
+            && let Some(answer) = answers.next().await
+        {
+            match answer {
+                Ok(mut lacking) => {
+                    lacking.sort();
+                    found.retain(|name, count| {
+                        *count += usize::from(lacking.binary_search(name).is_err());
+                        *count < copies
+                    });
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        if !found.is_empty() {
+            self.heard_enough(errors)?;
+        }
+        Ok(found.into_keys().cloned().collect())
     }
 
     /// Asks for the sweep that sees to this file. Only the leader sweeps.

@@ -22,10 +22,11 @@ pub async fn run_duties(
         server.config.reports.facts_days(),
         server.config.clock.map_or(1, |clock| clock.rate),
     );
+    // Every server does this, and no election must delay it.
+    let (own, mut always) = (server.clone(), JoinSet::new());
+    always.spawn(async move { uploads::delete_damaged(&own.files, &*own.usage).await });
     loop {
         server.places.clean_up().await;
-        let own = server.clone();
-        duties.spawn(async move { uploads::delete_damaged(&own.files, &*own.usage).await });
         if *leader.borrow_and_update() == Some(server.config.id()) {
             let own = shelf.clone();
             duties.spawn(async move { own.keep_facts(days).await });

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{MutexGuard, PoisonError};
 
-use futures_util::future::join_all;
 use rebound_service::backend::{FileError, Name};
 
 use super::{Files, batches};
@@ -53,17 +52,9 @@ impl Files {
 
     /// Those of the files that no holder has now. A list alone proves nothing: a file may have come since.
     pub(super) async fn absent(&self, names: BTreeSet<Name>) -> Result<BTreeSet<Name>, FileError> {
-        let (holders, mut absent) = (self.holders(), BTreeSet::new());
-        for mut batch in batches(&names) {
-            let mut errors = Vec::new();
-            for answer in join_all(holders.iter().map(|holder| holder.missing(batch.clone()))).await {
-                match answer.map(BTreeSet::from_iter) {
-                    Ok(lacking) => batch.retain(|name| lacking.contains(name)),
-                    Err(error) => errors.push(error),
-                }
-            }
-            self.heard_enough(errors)?;
-            absent.extend(batch);
+        let mut absent = BTreeSet::new();
+        for batch in batches(&names) {
+            absent.extend(self.with_fewer_than(1, &batch).await?);
         }
         Ok(absent)
     }
