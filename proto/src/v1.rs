@@ -10025,6 +10025,9 @@ pub struct VisitsRequest {
     pub from: ::prost::alloc::string::String,
     #[prost(string, tag = "8")]
     pub to: ::prost::alloc::string::String,
+    /// List by date and time of opening, backwards. `after` must then be the `next` of a page in this order.
+    #[prost(bool, tag = "9")]
+    pub newest_first: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VisitsReply {

@@ -14,6 +14,7 @@ use rebound_core::records::table::Digest;
 use rebound_core::records::{kept_job, result_key};
 use rebound_core::replica::{decode_entry, parse_log_entry};
 use rebound_core::state::State;
+use rebound_core::state::past::PastInMemory;
 use rebound_core::types::{Fence, Index, JobId, Term};
 use rebound_scheduler::drivers::store::offline::OfflineStore;
 use rebound_sim::model::Model;
@@ -159,7 +160,7 @@ fn common_log(
 /// Replays the log twice: with `apply`, as the servers do, and with the audit's own model of the cluster. Reports each
 /// result that only one of the two replays records.
 fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Failure> {
-    let (mut state, mut model) = (State::new(), Model::default());
+    let (mut state, mut past, mut model) = (State::new(), PastInMemory::default(), Model::default());
     let mut noted = BTreeMap::new();
     let mut deleted = BTreeSet::new();
     let mut recorded = Vec::new();
@@ -191,11 +192,13 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
             model.apply(*index, &entry);
         }
         if index % DIGEST_EVERY == 0 || last.contains(index) {
-            state.take_changes();
+            past.follow(&mut state);
             noted.insert(*index, state.digest());
         }
     }
-    state.take_changes();
+    // From here on the state is only read.
+    let mut found = past.all(&mut state);
+    drop(state.lend(&mut found));
     audit.entries = log.len() as u64;
     audit.leader_changes = terms.len().saturating_sub(1) as u64;
     audit.allowed = model.allowed.len() as u64;

@@ -250,6 +250,8 @@ pub enum Command {
     Sleep(Box<crate::state::SleepChange>),
     /// A step of a roll of the servers, or a change of the generations of workers.
     Roll(Box<crate::state::rolls::RollCommand>),
+    /// Moves visits between memory and disk.
+    Past(crate::state::past::PastCommand),
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -352,6 +354,7 @@ impl Command {
                 .places()
                 .map(|place| place.uri.len() + place.key.len())
                 .sum(),
+            Command::Past(command) => command.bytes(),
             Command::Document(part) => part.content.len() + part.name.len(),
             _ => 0,
         }
@@ -381,6 +384,7 @@ impl Command {
             | Command::SecretUsed { .. } => version::ACCESS,
             Command::AuditCalls(_) | Command::AuditFor { .. } => version::AUDIT,
             Command::MemberMove { .. } => version::MOVE,
+            Command::Past(_) => version::PAST_VISITS,
             Command::Roll(_) => version::ROLLS,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
             Command::Visit(_) => version::VISITS,

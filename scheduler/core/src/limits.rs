@@ -12,11 +12,13 @@ pub use rebound_proto::limits::{
 use crate::types::{MILLISECOND, SECOND};
 
 mod fleet;
+mod past;
 mod replica;
 mod scheduling;
 mod sleep;
 
 pub use fleet::*;
+pub use past::*;
 pub use replica::*;
 pub use scheduling::*;
 pub use sleep::*;

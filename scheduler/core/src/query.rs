@@ -13,6 +13,7 @@ use crate::leader::Leader;
 use crate::plan::market::MarketView;
 use crate::reply::CommandError;
 use crate::state::State;
+use crate::state::past::{Found, Lookup};
 use crate::types::{EnvId, Index, Time};
 
 mod access;
@@ -30,6 +31,7 @@ mod pools;
 mod rolls;
 mod tasks;
 mod uploads;
+mod visit_lists;
 mod visits;
 mod vitals;
 mod workers;
@@ -50,6 +52,7 @@ pub use pools::*;
 pub use rolls::*;
 pub use tasks::*;
 pub use uploads::*;
+pub use visit_lists::*;
 pub use visits::*;
 pub use vitals::*;
 pub use workers::*;
@@ -58,6 +61,11 @@ pub use workers::*;
 pub trait Query: Debug + Send + Sync + 'static {
     /// The answer.
     type Output: Debug + Send + 'static;
+
+    /// The past visits that [`Query::run`] must see. Without them, it sees neither their jobs nor their documents.
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     /// Computes the answer.
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError>;
@@ -70,6 +78,8 @@ pub struct Context<'a> {
     pub(crate) environment: &'a str,
     /// The replicated state, as far as this server has applied the log.
     pub(crate) state: &'a State,
+    /// The jobs and files that [`Query::lookup`] has found. Its visits are in the state.
+    pub(crate) past: &'a Found,
     /// What only a leader knows; `None` on other servers.
     pub(crate) leader: Option<&'a Leader>,
     /// What raft knows of the servers; `None` in a stale read.
@@ -90,6 +100,11 @@ impl Context<'_> {
     /// The id of the caller's environment; `None` if nothing was ever written in it.
     pub(crate) fn env(&self) -> Option<EnvId> {
         self.state.environments.find(self.environment)
+    }
+
+    /// Likewise, if it has past visits.
+    fn env_with_past(&self) -> Option<EnvId> {
+        self.env().filter(|env| self.state.past.of(*env).is_some())
     }
 }
 
@@ -117,6 +132,10 @@ impl AnyQuery {
         (&*self.0 as &dyn Any).downcast_ref()
     }
 
+    pub(crate) fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        self.0.lookup_erased(cx)
+    }
+
     pub(crate) fn run(&self, cx: &Context<'_>) -> Result<AnyOutput, CommandError> {
         self.0.run_erased(cx)
     }
@@ -139,10 +158,15 @@ impl AnyOutput {
 }
 
 trait ErasedQuery: Any + Debug + Send + Sync {
+    fn lookup_erased(&self, cx: &Context<'_>) -> Option<Lookup>;
     fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, CommandError>;
 }
 
 impl<Q: Query> ErasedQuery for Q {
+    fn lookup_erased(&self, cx: &Context<'_>) -> Option<Lookup> {
+        self.lookup(cx)
+    }
+
     fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, CommandError> {
         Ok(AnyOutput(Box::new(self.run(cx)?)))
     }

@@ -38,6 +38,7 @@ mod log;
 mod measure;
 mod members;
 mod parse;
+mod past;
 mod planning;
 mod proposal_queue;
 mod proposals;
@@ -209,8 +210,9 @@ pub struct Replica {
     reads: Reads,
     proposals: ProposalQueue,
     unapplied: Unapplied,
-    /// Questions that reached this new leader before it could answer them.
+    /// Questions that this leader cannot serve yet.
     deferred: Deferred,
+    past: past::PastWork,
     in_flight: VecDeque<InFlight>,
     /// When raft was last asked for a `Ready` (a batch of entries and messages), in µs since the replica started.
     spoke_at: u64,
@@ -308,6 +310,7 @@ impl Replica {
             proposals: ProposalQueue::default(),
             unapplied: Unapplied::default(),
             deferred: Deferred::default(),
+            past: past::PastWork::default(),
             in_flight: VecDeque::new(),
             spoke_at: 0,
             next_persist: PersistId(1),
@@ -347,6 +350,7 @@ impl Replica {
             self.tick_raft();
             self.seed_election();
             self.tick_duties();
+            self.past_duty(&mut out);
         }
         self.notice_lost_lead(&mut out);
         self.serve_deferred(&mut out);
@@ -371,7 +375,7 @@ impl Replica {
 
     /// The latest time at which to call [`handle`](Self::handle) again. It is now if raft has a `Ready` to take.
     pub fn wake_at(&self) -> Mono {
-        match self.may_take_ready() {
+        match self.may_take_ready() || self.past.has_moved {
             _ if self.halted.is_some() => Mono(self.now.mono.0 + self.config.tick),
             true => self.now.mono,
             false => self.next_tick,
@@ -418,6 +422,7 @@ impl Replica {
                 build,
                 wall,
             } => self.on_peer_hello(id, incarnation, build, wall),
+            Input::LookedUp(id, found) => self.looked_up(id, found, out),
             Input::Resign => self.resign(),
             Input::Market(market) => self.on_market(market),
             Input::Billed(hours) => self.billed(hours),

@@ -68,6 +68,7 @@ pub use fleet::spend::hour_of;
 pub use packs::{PACK_FORMAT, PacksUnfit};
 pub use work::documents::{self, Document};
 pub use work::jobs::{Job, Phase};
+pub use work::past;
 pub use work::runs::{Run, RunKey};
 pub use work::uploads;
 pub use work::visits;
@@ -111,6 +112,9 @@ mod number {
     pub const ROLLS: u8 = 45;
     pub const GENERATIONS: u8 = 46;
     pub const SERVER_LOAD: u8 = 50;
+    pub const PAST: u8 = 51;
+    /// No table in memory: the records of past visits. They lie behind all others, and a start does not read them.
+    pub const PAST_RECORDS: u8 = 250;
 }
 
 /// The error for a state whose cluster version this build does not know.
@@ -229,6 +233,8 @@ pub struct State {
     pub visits: Visits,
     /// The photos of visits that have the client's own ids, and each environment's settings for uploads.
     pub uploads: Uploads,
+    /// Sums over the visits that are only on disk.
+    pub past: past::Past,
     /// The places of photos that belong to environments, by their keys.
     places: Table<String, OwnedPlace>,
     /// The time from which ids are counted, in µs since 1970. While this table is empty, ids are log indexes. See
@@ -305,6 +311,7 @@ impl State {
             documents: Documents::new(number::DOCUMENTS, number::UPLOADS),
             visits: Visits::new(number::VISITS),
             uploads: Uploads::new(number::VISIT_PHOTOS, number::UPLOAD_SETTINGS),
+            past: past::Past::new(number::PAST),
             places: Table::new(number::PLACES),
             ids_from: Table::new(number::IDS),
         }
@@ -474,6 +481,7 @@ impl State {
             } => self.document_sent(context, environment, name, *revision, *sent),
             Command::Visit(command) => self.visit_command(context, command),
             Command::Upload(command) => self.upload_command(context, command),
+            Command::Past(command) => self.past_command(command),
             Command::Sleep(change) => self.change_sleep(context, change),
         }
     }

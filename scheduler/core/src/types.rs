@@ -59,6 +59,10 @@ id!(
     ReplicaId(u64)
 );
 id!(
+    /// A replica's order to look up past visits.
+    LookupId(u64)
+);
+id!(
     /// Identifies an external request to one replica. The code that passes the request to the replica chooses the id,
     /// which must be unique among the unanswered requests.
     RequestId(u64)

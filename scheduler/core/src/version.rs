@@ -78,9 +78,11 @@ pub const COMPRESSION: u16 = 10;
 pub const SLEEP: u16 = 10;
 /// From this version on, a decision can name an account's quota as its reason, and a policy can allow more types.
 pub const VCPU_QUOTAS: u16 = 11;
+/// From this version on, visits that have ended leave memory ([`crate::state::past`]).
+pub const PAST_VISITS: u16 = 12;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 12;
+pub const NEXT: u16 = 13;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

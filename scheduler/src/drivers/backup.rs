@@ -347,7 +347,7 @@ pub struct Contents {
     pub unconfirmed: bool,
     /// The cluster's state, built from the backup's live records (those that a server also holds in memory).
     pub state: State,
-    /// Number of live records in the backup, which a server also holds in memory.
+    /// Number of live records in the backup, and of those of past visits.
     pub records: u64,
     /// Number of kept records in the backup, which a server has only on disk.
     pub kept: u64,
@@ -362,23 +362,24 @@ impl Contents {
     /// private key for an encrypted backup.
     pub fn read(path: &Path, key: Option<&Path>) -> Result<Contents, BackupError> {
         let mut reader = BackupReader::open(path, key)?;
-        let (mut live, mut kept, mut sum, mut sums) = (Vec::new(), 0, Digest::default(), BTreeMap::new());
-        while let Some(chunk) = reader.chunk()? {
-            for pair in chunk.pairs {
-                if pair.family != KEPT_FAMILY {
-                    // Copy the record's bytes, so that the chunk can be freed.
-                    live.push((pair.key.to_vec(), pair.value.to_vec()));
-                    continue;
-                }
-                kept += 1;
-                let hash = record_hash(&pair.key, &pair.value);
-                sum.add(hash);
-                let job = kept_job(&pair.key).unwrap_or_default();
-                sums.entry(job).or_insert_with(Digest::default).add(hash);
+        let (mut records, mut kept, mut sum, mut sums) = (0, 0, Digest::default(), BTreeMap::new());
+        let mut read = Ok(());
+        let chunks = std::iter::from_fn(|| reader.chunk().map_err(|error| read = Err(error)).ok()?);
+        let live = chunks.flat_map(|chunk| chunk.pairs).filter_map(|pair| {
+            if pair.family != KEPT_FAMILY {
+                records += 1;
+                return Some((pair.key, pair.value));
             }
-        }
-        let records = live.len() as u64;
-        let state = State::load(live.into_iter()).map_err(|error| BackupError::Differs {
+            kept += 1;
+            let hash = record_hash(&pair.key, &pair.value);
+            sum.add(hash);
+            let job = kept_job(&pair.key).unwrap_or_default();
+            sums.entry(job).or_insert_with(Digest::default).add(hash);
+            None
+        });
+        let state = State::load(live);
+        read?;
+        let state = state.map_err(|error| BackupError::Differs {
             file: path.to_owned(),
             what: error.to_string(),
         })?;

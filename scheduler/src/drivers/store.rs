@@ -30,6 +30,7 @@ pub mod offline;
 mod open;
 mod packs;
 pub mod pairs;
+mod past;
 pub mod photos;
 pub mod staging;
 pub mod sync_mark;

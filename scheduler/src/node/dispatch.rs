@@ -43,16 +43,17 @@ impl Node {
             plan,
             snapshots,
             events,
-            retired,
+            replaced,
             halt,
             document_tasks,
             calls,
+            lookups,
         } = out;
         if let Some(halt) = halt {
             return self.roster.outgrow(halt.to_string());
         }
-        if retired.is_some() {
-            drop(tokio::task::spawn_blocking(move || drop(retired)));
+        if replaced.is_some() {
+            drop(tokio::task::spawn_blocking(move || drop(replaced)));
         }
         self.peers.send(send);
         self.persist(persist, snapshot).await;
@@ -64,6 +65,19 @@ impl Node {
         }
         for (ask, answer) in replies {
             self.reply(ask, answer);
+        }
+        for (id, lookup) in lookups {
+            let lane = if lookup.is_large() {
+                Lane::Searches
+            } else {
+                Lane::Answers
+            };
+            let control = self.control.clone();
+            let read = move |reader: Option<&Reader>| {
+                let _ =
+                    control.send(Input::LookedUp(id, reader.map(|reader| reader.look_up(&lookup))).into());
+            };
+            self.read(lane, Box::new(read));
         }
         for (worker, desired) in desired {
             self.send_desired(worker, desired);

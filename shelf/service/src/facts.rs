@@ -208,15 +208,19 @@ impl Facts {
             reports: Vec::new(),
             covers: EntryId::MAX,
         };
-        let mut next = Some(String::new());
+        // A visit that gets another report meanwhile is on two pages.
+        let (mut newest, mut next) = (BTreeMap::new(), Some(Time(0)));
         while let Some(after) = next {
             let page = self
                 .documents
                 .read(environment, NewReports { since, after })
                 .await?;
-            backlog.reports.extend(page.reports);
+            newest.extend(page.reports.into_iter().map(|(id, visit)| (visit, id)));
             (backlog.covers, next) = (backlog.covers.min(page.covers), page.next);
         }
+        backlog
+            .reports
+            .extend(newest.into_iter().map(|(visit, id)| (id, visit)));
         backlog.reports.sort_unstable();
         Ok(backlog)
     }

@@ -146,7 +146,7 @@ impl Reports {
         let (record, state) = (&view.row.record, view.row.state);
         let (taught, last) = tokio::join!(
             self.pictures.taught_before(environment, view),
-            self.last_range(environment, &view.row.id)
+            self.last_range(environment, view)
         );
         let mut visit = Visit {
             id: view.row.id.clone(),
@@ -179,9 +179,17 @@ impl Reports {
     }
 
     /// What the store had and lacked at the visit before this one.
-    async fn last_range(&self, environment: &str, visit: &str) -> Result<BTreeMap<String, bool>, NodeError> {
-        let id = visit.to_owned();
-        match self.documents.read(environment, GetVisitBefore { id }).await? {
+    async fn last_range(
+        &self,
+        environment: &str,
+        VisitView { row, .. }: &VisitView,
+    ) -> Result<BTreeMap<String, bool>, NodeError> {
+        let before = GetVisitBefore {
+            id: row.id.clone(),
+            store: row.record.store.clone(),
+            date: row.record.date,
+        };
+        match self.documents.read(environment, before).await? {
             Some(last) => Ok(self.revisions.report(environment, &last, 0).await?.range()),
             None => Ok(BTreeMap::new()),
         }

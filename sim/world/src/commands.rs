@@ -4,6 +4,7 @@
 use std::borrow::Borrow;
 
 use rebound_core::command::Command;
+use rebound_core::state::past::PastCommand;
 use rebound_core::state::rolls::RollCommand;
 use rebound_core::state::uploads::UploadCommand;
 use rebound_core::state::visits::VisitCommand;
@@ -38,5 +39,6 @@ counters! {
     SetSigningKey SignIn Sleep;
     Visit(VisitCommand: Open Close Summarise)
     Upload(UploadCommand: Delete Configure)
+    Past(PastCommand: Retire Recall)
     Roll(RollCommand: Begin Step Generation Load)
 }

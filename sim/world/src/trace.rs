@@ -76,6 +76,7 @@ fn columns(event: &SimEvent) -> (String, &'static str, String) {
             "plan",
             format!("{} runs from index {}", plan.assign.len(), plan.at),
         ),
+        LookUp { server, id, .. } => (s(server), "lookup", id.to_string()),
         Resend(report) => (
             s(&report.server),
             "resend",

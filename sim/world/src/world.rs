@@ -43,6 +43,7 @@ mod finish;
 mod handshake;
 pub(crate) mod intake;
 mod lies;
+mod lookups;
 mod members;
 mod persist;
 mod readers;
@@ -162,6 +163,7 @@ impl World {
             // Compute the state's digest after every entry, so that servers that have applied the same entries can be
             // compared. A seed with extreme limits may draw another interval.
             config.limits.digest_every = 1;
+            config.limits.retire_after = 0;
             config.limits.packing = crate::faults::extremes::SMALL_PACKS;
             if let Some(extremes) = &faults.extremes {
                 config.limits = extremes.limits.clone();

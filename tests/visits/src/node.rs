@@ -237,6 +237,10 @@ impl Driver {
                 None => node.send(Input::Unreachable(to)),
             }
         }
+        for (id, lookup) in out.lookups {
+            note("past visits are looked up", id);
+            node.send(Input::LookedUp(id, Some(node.reader.look_up(&lookup))));
+        }
         for (id, answer) in out.replies {
             if matches!(answer, Ok(Answer::Welcome { .. })) {
                 *node.desired.lock().unwrap() = Some(Vec::new());

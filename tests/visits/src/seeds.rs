@@ -24,7 +24,8 @@ use crate::world::{DAY, HOUR, MINUTE, Trace, chance, now, pass, pick, simulate, 
 
 const WORKING_DAYS: usize = 3;
 /// A run of several seeds proves little unless it has seen all of this.
-const EXPECTED: [&str; 19] = [
+const EXPECTED: [&str; 20] = [
+    "past visits are looked up",
     "a rep repeats",
     "a rep replaces",
     "a rep deletes",

@@ -16,7 +16,7 @@ use crate::checks;
 use crate::cluster::{Cluster, Setup};
 use crate::device::Trouble;
 use crate::shop::{self, TENANTS};
-use crate::world::{DAY, HOUR, MINUTE, pass, simulate, wait};
+use crate::world::{DAY, HOUR, MINUTE, now, pass, simulate, wait};
 
 fn story(setup: Setup, tell: impl AsyncFnOnce(&Cluster, &App)) {
     simulate(1, async {
@@ -105,6 +105,38 @@ fn a_finished_report_is_history() {
         let answered = app.current().await;
         assert_eq!(answered.shelves, second.shelves);
         assert!(answered.newer_answers && answered.retakes[2].answer.is_some());
+    });
+}
+
+#[test]
+fn a_past_visit_can_be_watched_and_takes_a_late_photo() {
+    story(Setup::THREE, async |_, app| {
+        app.monday(1).await;
+        pass(2 * DAY).await;
+        let watch = async |seen: u64| {
+            let reply = call!(
+                app,
+                Shelf.watch_visit,
+                WatchVisitRequest {
+                    visit: "monday",
+                    seen: seen,
+                    timeout_us: 20 * SECOND
+                }
+            );
+            (reply.unwrap().version, now())
+        };
+        let (version, began) = watch(0).await;
+        let (same, ended) = watch(version).await;
+        assert_eq!((same, (ended - began) / SECOND), (version, 20));
+
+        let upload = async {
+            wait(5 * SECOND).await;
+            app.upload("monday", "late", "", &blank()).await.unwrap()
+        };
+        let ((other, woken), _) = tokio::join!(watch(version), upload);
+        assert!(other != version && woken < ended + 6 * SECOND);
+        wait(MINUTE).await;
+        assert_eq!(app.current().await.photos.total, 2);
     });
 }
 

@@ -18,7 +18,7 @@ import { texts } from "./texts.js";
 export function Visits({ session }) {
   const changes = useChanges();
   const waiting = changes.filter((change) => !change.isConfirmed);
-  const url = `/v1/visits${query({ rep: session.name, from: localDay(-14), limit: 500 })}`;
+  const url = `/v1/visits${query({ rep: session.name, from: localDay(-14), newest_first: "true", limit: 500 })}`;
   const { value, problem } = useCopy(url, waiting.length === 0);
   const opened = changes.filter((change) => change.kind === "open");
   /** @type {Visit[]} */

@@ -126,9 +126,11 @@ struct VisitFilter {
     /// The last date.
     #[param(format = Date)]
     to: Option<String>,
+    /// List by date and time of opening, backwards. With dates, this order is much quicker.
+    newest_first: Option<bool>,
 }
 
-/// Lists visits in the order of their ids.
+/// Lists visits in the order of their ids, or the newest first.
 ///
 /// With filters, a page may be short or empty and still have a `next`.
 #[utoipa::path(get, path = "/v1/visits", tag = "visits", params(VisitFilter, Paging),
@@ -145,6 +147,7 @@ async fn list_visits(
         timeout_us: 0,
         limit: paging.limit(LIST_MAX)?,
         after: paging.cursor.unwrap_or_default(),
+        newest_first: filter.newest_first.unwrap_or_default(),
         store: filter.store.unwrap_or_default(),
         rep: filter.rep.unwrap_or_default(),
         state: filter

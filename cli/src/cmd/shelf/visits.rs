@@ -87,6 +87,9 @@ pub struct ListArgs {
     /// Only visits on this date or earlier
     #[arg(long, value_name = "DATE", value_parser = date)]
     to: Option<Date>,
+    /// List by date and time of opening, backwards, and not by id
+    #[arg(long)]
+    newest_first: bool,
     /// Show visits that come after this one
     #[arg(long, value_name = "VISIT", default_value = "", hide_default_value = true)]
     after: String,
@@ -202,6 +205,7 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<(), Failure> {
         state: state.into(),
         from: text(args.from),
         to: text(args.to),
+        newest_first: args.newest_first,
         ..Default::default()
     };
     let (mut views, mut after) = (Vec::new(), args.after);

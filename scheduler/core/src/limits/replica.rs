@@ -153,6 +153,8 @@ pub struct Limits {
     pub caught_up: u64,
     /// How ended jobs are packed; see [`PACKING`].
     pub packing: Packing,
+    /// How long a reported visit stays in memory, in µs; see [`RETIRE_AFTER`](super::RETIRE_AFTER).
+    pub retire_after: u64,
 }
 
 impl Default for Limits {
@@ -176,6 +178,7 @@ impl Default for Limits {
             overload_age: OVERLOAD_AGE,
             caught_up: MEMBER_CAUGHT_UP,
             packing: PACKING,
+            retire_after: super::RETIRE_AFTER,
         }
     }
 }

@@ -4,6 +4,7 @@ use super::{Context, Query};
 use crate::limits::COSTLIEST_JOBS_MAX;
 use crate::reply::CommandError;
 use crate::state::fleet::ledger::Ledger;
+use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::jobs::Job;
 use crate::types::{ClusterId, JobId, Time};
 
@@ -17,9 +18,24 @@ pub struct GetCosts {
 impl Query for GetCosts {
     type Output = CostView;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Jobs.of([Scan::last(
+            self.jobs.min(COSTLIEST_JOBS_MAX) as usize,
+            Kind::Cost.key(cx.env_with_past()?).all(),
+        )])
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (state, now) = (cx.state, cx.now);
-        let dearest = cx.env().into_iter().flat_map(|env| state.jobs.costliest(env));
+        let count = self.jobs.min(COSTLIEST_JOBS_MAX) as usize;
+        let mut dearest = Vec::from_iter(cx.past.jobs(state).map(|(_, id, job)| (id, job)));
+        dearest.extend(
+            cx.env()
+                .into_iter()
+                .flat_map(|env| state.jobs.costliest(env))
+                .take(count),
+        );
+        dearest.sort_by_key(|(id, job)| std::cmp::Reverse((job.cost, *id)));
         let cost = |(id, job): (JobId, &Job)| JobCost {
             job: id,
             name: job.name.clone(),
@@ -29,10 +45,7 @@ impl Query for GetCosts {
         Ok(CostView {
             cluster: state.meta().cluster.clone(),
             ledger: state.ledger(now),
-            jobs: dearest
-                .take(self.jobs.min(COSTLIEST_JOBS_MAX) as usize)
-                .map(cost)
-                .collect(),
+            jobs: dearest.into_iter().take(count).map(cost).collect(),
             now,
         })
     }

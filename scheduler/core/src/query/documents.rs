@@ -6,6 +6,8 @@ use super::{Context, Query, page_size};
 use crate::command::Sent;
 use crate::limits::LIST_MAX;
 use crate::reply::CommandError;
+use crate::state::past::{Kind, Lookup, Scan, Take};
+use crate::state::visits::REPORT;
 use crate::state::work::documents::Document;
 use crate::types::EntryId;
 
@@ -22,6 +24,10 @@ pub struct GetDocument {
 
 impl Query for GetDocument {
     type Output = FetchDocument;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Heads.of(cx.state.scan_document(cx.env_with_past()?, &self.name))
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (documents, name) = (&cx.state.documents, self.name.as_str());
@@ -85,7 +91,7 @@ pub struct FetchDocument {
 /// Documents, each with its name, the number of its newest revision, and what the state knows of that revision.
 #[derive(Clone, Debug)]
 pub struct ListDocuments {
-    /// Only names that begin with this and are longer.
+    /// Only names that begin with this and are longer. Of past visits it lists only reports, and only for [`REPORT`].
     pub prefix: String,
     /// Only names that sort after this.
     pub after: String,
@@ -98,6 +104,23 @@ pub struct ListDocuments {
 
 impl Query for ListDocuments {
     type Output = Vec<(String, u64, Document)>;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        let env = cx.env_with_past().filter(|_| self.prefix == REPORT)?;
+        let list = if self.unsent {
+            Kind::Unsent.key(env)
+        } else {
+            Kind::Id.key(env).text("")
+        };
+        let first = list
+            .clone()
+            .text(self.after.strip_prefix(REPORT).unwrap_or_default())
+            .end();
+        Take::Heads.of([Scan::first(
+            page_size(self.limit, LIST_MAX) as usize,
+            first..list.end(),
+        )])
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let Some(env) = cx.env() else {
@@ -128,6 +151,10 @@ pub struct ListRevisions {
 
 impl Query for ListRevisions {
     type Output = Vec<(String, u64, Document)>;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Heads.of(cx.state.scan_document(cx.env_with_past()?, &self.name))
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let all = cx

@@ -4,6 +4,7 @@ use super::{Context, Query};
 use crate::leader::Outlook;
 use crate::limits::{LIST_MAX, LIST_SOON_MAX};
 use crate::reply::CommandError;
+use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::jobs::{Job, Phase};
 use crate::types::{EntryId, EnvId, JobId, Time};
 
@@ -22,6 +23,10 @@ pub struct GetJob {
 
 impl Query for GetJob {
     type Output = JobView;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        job_lookup(cx, self.job)
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (env, job) = own_job(cx, self.job)?;
@@ -49,6 +54,10 @@ pub struct ListJobs {
 impl Query for ListJobs {
     type Output = JobPage;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        jobs_lookup(cx, true, self.end(), self.past_jobs()?)
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let jobs = |env| {
             cx.state
@@ -69,20 +78,39 @@ impl ListJobs {
         }
     }
 
-    /// The first matches among `candidates`, of which it looks at [`LIST_SOON_MAX`] at most.
-    fn page<'a>(
-        &self,
-        cx: &Context<'_>,
-        candidates: impl Iterator<Item = (EnvId, JobId, &'a Job)>,
-    ) -> JobPage {
-        let limit = if self.limit == 0 {
+    fn size(&self) -> usize {
+        (if self.limit == 0 {
             PAGE_DEFAULT
         } else {
             self.limit.min(LIST_MAX)
-        } as usize;
+        }) as usize
+    }
+
+    /// How many past jobs a page may look at; `None` if none can match.
+    fn past_jobs(&self) -> Option<usize> {
+        let only_live = self
+            .filter
+            .phases
+            .as_ref()
+            .is_some_and(|all| all.iter().all(|phase| phase.is_live()));
+        (!only_live).then(|| {
+            if self.filter == JobFilter::default() {
+                self.size()
+            } else {
+                LIST_SOON_MAX
+            }
+        })
+    }
+
+    /// The first matches among `candidates`, of which it looks at [`LIST_SOON_MAX`] at most.
+    fn page<'a>(
+        &self,
+        cx: &Context<'a>,
+        candidates: impl Iterator<Item = (EnvId, JobId, &'a Job)>,
+    ) -> JobPage {
         let (mut jobs, mut last) = (Vec::new(), None);
-        for (looked, (env, id, job)) in candidates.enumerate() {
-            if jobs.len() == limit || looked == LIST_SOON_MAX {
+        for (looked, (env, id, job)) in with_past(cx, candidates).enumerate() {
+            if jobs.len() == self.size() || looked == LIST_SOON_MAX {
                 return JobPage { jobs, next: last };
             }
             if self.filter.matches(job) {
@@ -100,6 +128,10 @@ pub struct ListAllJobs(pub ListJobs);
 
 impl Query for ListAllJobs {
     type Output = JobPage;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        jobs_lookup(cx, false, self.0.end(), self.0.past_jobs()?)
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(self.0.page(cx, cx.state.jobs.all_before(self.0.end())))
@@ -180,7 +212,11 @@ impl JobView {
             waiting_for: state.waiting_for(job, false),
             tenant_waits_for: state.waiting_for(job, true),
             held_until: state.held_until(job.spec).filter(|_| job.waiting() > 0),
-            suspects: state.retries.suspects(id, 0..=u64::MAX).count() as u64,
+            suspects: cx
+                .past
+                .suspects(id)
+                .unwrap_or_else(|| state.retries.suspects(id, 0..=u64::MAX).count())
+                as u64,
             outlook: None,
         }
     }
@@ -193,6 +229,34 @@ impl JobView {
             ..self
         }
     }
+}
+
+/// What [`own_job`] needs.
+pub(super) fn job_lookup(cx: &Context<'_>, job: JobId) -> Option<Lookup> {
+    Take::Visits.of(cx.state.scan_job(cx.env_with_past()?, job))
+}
+
+/// The last `count` past jobs before `end` and one more, of the caller's own environment or of all.
+pub(super) fn jobs_lookup(cx: &Context<'_>, own: bool, end: JobId, count: usize) -> Option<Lookup> {
+    let list = if own {
+        Kind::JobOfEnv.key(cx.env_with_past()?)
+    } else {
+        Kind::Job.key(())
+    };
+    let any = cx.state.past.sum(|past| past.jobs) > 0;
+    Take::Jobs.of(any.then(|| Scan::last(count + 1, list.clone()..list.with(end))))
+}
+
+/// Merges jobs in memory with the past ones that were looked up. All are newest first.
+pub(super) fn with_past<'a>(
+    cx: &Context<'a>,
+    own: impl Iterator<Item = (EnvId, JobId, &'a Job)>,
+) -> impl Iterator<Item = (EnvId, JobId, &'a Job)> {
+    let (mut own, mut past) = (own.peekable(), cx.past.jobs(cx.state).peekable());
+    std::iter::from_fn(move || {
+        let next = own.peek().map(|(_, id, _)| *id);
+        past.next_if(|(_, id, _)| Some(*id) > next).or_else(|| own.next())
+    })
 }
 
 /// A job of the caller's environment.

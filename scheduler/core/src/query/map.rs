@@ -3,9 +3,11 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use super::jobs::{jobs_lookup, with_past};
 use super::{Context, JobView, Overview, Query, machine_state};
 use crate::reply::CommandError;
 use crate::state::fleet::decisions::Decision;
+use crate::state::past::Lookup;
 use crate::state::{Control, DecisionKind, Job, Machine, Member, Phase};
 use crate::types::{EnvId, Index, InstanceId, JobId, MicroUsd, Pool, ReplicaId, Time};
 
@@ -226,12 +228,8 @@ pub struct JobsFound {
 }
 
 impl SearchJobs {
-    fn search<'a>(
-        &self,
-        cx: &Context<'_>,
-        mut jobs: impl Iterator<Item = (EnvId, JobId, &'a Job)>,
-    ) -> JobsFound {
-        let text = self.text.to_lowercase();
+    fn search<'a>(&self, cx: &Context<'a>, jobs: impl Iterator<Item = (EnvId, JobId, &'a Job)>) -> JobsFound {
+        let (mut jobs, text) = (with_past(cx, jobs), self.text.to_lowercase());
         let (named_id, named_env) = (
             text.parse().ok().map(JobId),
             cx.state.environments.find(&self.text),
@@ -274,6 +272,10 @@ impl SearchJobs {
 
 impl Query for SearchJobs {
     type Output = JobsFound;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        jobs_lookup(cx, self.own, JobId(u64::MAX), JOBS_SEARCHED_MAX).filter(|_| self.state != "live")
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<JobsFound, CommandError> {
         let (jobs, end) = (&cx.state.jobs, JobId(u64::MAX));

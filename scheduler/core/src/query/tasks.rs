@@ -2,10 +2,11 @@
 
 use std::fmt;
 
-use super::jobs::own_job;
+use super::jobs::{job_lookup, own_job};
 use super::{Context, Query, page_size};
 use crate::limits::RESULTS_PAGE_MAX;
 use crate::reply::CommandError;
+use crate::state::past::Lookup;
 use crate::state::work::jobs::{Job, Phase, TaskEnd};
 use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
 
@@ -22,6 +23,10 @@ pub struct GetResults {
 
 impl Query for GetResults {
     type Output = FetchResults;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        job_lookup(cx, self.job)
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (env, job) = own_job(cx, self.job)?;
@@ -62,6 +67,10 @@ pub struct GetPhotos {
 impl Query for GetPhotos {
     type Output = FetchPhotos;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        job_lookup(cx, self.job)
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (env, job) = job_with_task(cx, self.job, self.task)?;
         Ok(FetchPhotos {
@@ -97,6 +106,10 @@ pub struct GetTask {
 
 impl Query for GetTask {
     type Output = TaskView;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        job_lookup(cx, self.job)
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let GetTask { job, task } = *self;

@@ -3,9 +3,10 @@
 use super::{Context, Query, TaskState};
 use crate::limits::LIST_MAX;
 use crate::reply::CommandError;
+use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::jobs::Phase;
 use crate::state::work::uploads::{Fate, UploadId, UploadSettings, UploadedFile, Used, VisitPhoto};
-use crate::state::work::visits::{VisitKey, VisitRef};
+use crate::state::work::visits::VisitRef;
 use crate::types::Time;
 use crate::version::WEB;
 
@@ -40,6 +41,10 @@ pub struct PhotoView {
 
 impl Query for GetVisitPhotos {
     type Output = Vec<PhotoView>;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Visits.of(cx.state.scan_visit(cx.env_with_past()?, &self.visit))
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Vec<PhotoView>, CommandError> {
         let (state, Some(env)) = (cx.state, cx.env()) else {
@@ -79,6 +84,10 @@ pub struct CheckPhoto {
 impl Query for CheckPhoto {
     type Output = Option<VisitPhoto>;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Visits.of(cx.state.scan_visit(cx.env_with_past()?, &self.visit))
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Option<VisitPhoto>, CommandError> {
         must_know_uploads(cx)?;
         let env = cx
@@ -113,7 +122,7 @@ impl Query for GetUploadUsage {
         let uploads = &cx.state.uploads;
         Ok(UploadUsage {
             settings: cx.env().map(|env| uploads.settings(env)).unwrap_or_default(),
-            used: cx.env().map(|env| uploads.used(env)).unwrap_or_default(),
+            used: cx.env().map(|env| cx.state.uploads_used(env)).unwrap_or_default(),
             now: cx.estimated_now,
         })
     }
@@ -126,34 +135,51 @@ pub struct GetFates(pub Vec<UploadId>);
 impl Query for GetFates {
     type Output = Vec<Fate>;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        let unknown = self.0.iter().filter(|file| cx.state.fate(**file) == Fate::Delete);
+        files_lookup(
+            cx,
+            unknown.map(|file| Scan::first(1, Kind::File.key(*file).all())),
+        )
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Vec<Fate>, CommandError> {
-        Ok(self.0.iter().map(|file| cx.state.fate_in_store(*file)).collect())
+        Ok(self
+            .0
+            .iter()
+            .map(|file| cx.state.fate_in_store(*file, cx.past))
+            .collect())
     }
 }
 
 /// A page of the uploaded files that all environments keep.
 #[derive(Clone, Debug, Default)]
 pub struct ListKeptUploads {
-    from: VisitKey,
+    from: UploadId,
 }
 
 impl Query for ListKeptUploads {
     /// Each file with its environment, and the query for the next page.
     type Output = (Vec<(String, UploadedFile)>, Option<ListKeptUploads>);
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
-        let (mut files, mut seen) = (Vec::new(), 0);
-        for (key, photos) in cx.state.uploads.photos.range(&self.from..) {
-            if seen >= LIST_MAX as usize {
-                return Ok((files, Some(ListKeptUploads { from: key.clone() })));
-            }
-            seen += photos.len();
-            let environment = cx.state.environments.get(key.0).expect("a visit's environment");
-            let kept = photos.iter().filter_map(VisitPhoto::file);
-            files.extend(kept.map(|file| (environment.name.clone(), file)));
-        }
-        Ok((files, None))
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        files_lookup(
+            cx,
+            [Scan::first(
+                LIST_MAX as usize + 1,
+                Kind::File.key(self.from)..Kind::File.key(()).end(),
+            )],
+        )
     }
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
+        let (files, next) = cx.state.uploaded_page(self.from, LIST_MAX as usize, cx.past);
+        Ok((files, next.map(|from| ListKeptUploads { from })))
+    }
+}
+
+fn files_lookup(cx: &Context<'_>, scans: impl IntoIterator<Item = Scan>) -> Option<Lookup> {
+    (cx.state.past.sum(|past| past.visits) > 0).then(|| Take::Files.of(scans))?
 }
 
 /// How many uploaded files all environments have ever deleted; `None` while the cluster takes no uploads.

@@ -4,11 +4,12 @@ use jiff::civil::Date;
 
 use super::jobs::JobView;
 use super::{Context, Query, page_size};
-use crate::limits::{LIST_MAX, VISITS_SCANNED_MAX};
+use crate::limits::{LIST_MAX, REPORTS_AT_ONCE};
 use crate::reply::CommandError;
 use crate::state::State;
+use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::documents::Document;
-use crate::state::work::visits::{CATALOGUE, REPORT, Visit, VisitRef, VisitState};
+use crate::state::work::visits::{CATALOGUE, REPORT, Visit, VisitRef, VisitState, scans_before};
 use crate::types::{EntryId, EnvId, Time};
 use crate::version::{IDS, VISITS};
 
@@ -34,7 +35,7 @@ pub struct VisitRow {
 }
 
 impl VisitRow {
-    fn new(state: &State, env: EnvId, id: &str, record: Visit) -> VisitRow {
+    pub(super) fn new(state: &State, env: EnvId, id: &str, record: Visit) -> VisitRow {
         let live = || state.live_visit_jobs(env, id);
         let is_held = |_: &Time| live().any(|job| state.held_until(job.spec).is_some());
         VisitRow {
@@ -103,6 +104,10 @@ impl VisitView {
 impl Query for GetVisit {
     type Output = VisitView;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Visits.of(cx.state.scans_to_find(cx.env_with_past()?, &self.visit))
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<VisitView, CommandError> {
         let state = cx.state;
         let env = cx.env().ok_or_else(|| self.visit.missing())?;
@@ -142,10 +147,20 @@ impl Query for GetVisit {
 pub struct GetVisitBefore {
     /// The visit's id.
     pub id: String,
+    /// Its store and its date.
+    pub store: String,
+    pub date: Date,
 }
 
 impl Query for GetVisitBefore {
     type Output = Option<String>;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        let env = cx.env_with_past()?;
+        // Each past visit has a report, so the last few are enough.
+        let others = scans_before(env, &self.store, self.date, 4).into_iter().flatten();
+        Take::Visits.of(others.chain(cx.state.scan_visit(env, &self.id)))
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Option<String>, CommandError> {
         let before = cx.env().and_then(|env| cx.state.visit_before(env, &self.id));
@@ -173,6 +188,10 @@ impl WatchVisit {
 
 impl Query for WatchVisit {
     type Output = VisitView;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Visits.of(cx.state.scan_visit(cx.env_with_past()?, &self.id))
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<VisitView, CommandError> {
         let visit = VisitRef::Id(self.id.clone());
@@ -242,6 +261,19 @@ impl ListReports {
 impl Query for ListReports {
     type Output = ReportPage;
 
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        let (ListReports::After { at, limit } | ListReports::Before { at, limit }) = *self;
+        // The last revision of a page may share its time with as many as a leader writes at once.
+        let (list, count) = (
+            Kind::Report.key(cx.env_with_past()?),
+            page_size(limit, LIST_MAX) as usize + REPORTS_AT_ONCE,
+        );
+        Take::Heads.of([match self {
+            ListReports::After { .. } => Scan::first(count, list.clone().with(at.0).end()..list.end()),
+            ListReports::Before { .. } => Scan::last(count, list.clone()..list.with(at.0)),
+        }])
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<ReportPage, CommandError> {
         if cx.state.version() < IDS {
             return Err(CommandError::Invalid {
@@ -249,74 +281,6 @@ impl Query for ListReports {
                 why: format!("reports are listed from cluster version {IDS} on; finalize the upgrade"),
             });
         }
-        Ok(cx.env().map(|env| self.page(cx.state, env)).unwrap_or_default())
-    }
-}
-
-/// Visits in the order of their ids. A visit must match all filters that are set.
-#[derive(Clone, Debug, Default)]
-pub struct ListVisits {
-    /// Only visits whose ids sort after this id, or after that of the visit with this address.
-    pub after: String,
-    /// At most [`LIST_MAX`]; 0 means that maximum.
-    pub limit: u32,
-    /// Only visits to this store.
-    pub store: Option<String>,
-    /// Only visits of this rep.
-    pub rep: Option<String>,
-    /// Only visits in this state.
-    pub state: Option<VisitState>,
-    /// Only visits on this date or later.
-    pub from: Option<Date>,
-    /// Only visits on this date or earlier.
-    pub to: Option<Date>,
-}
-
-/// A page of visits. With filters it may be short or empty, and still not be the last.
-#[derive(Clone, Debug, Default)]
-pub struct VisitPage {
-    /// The visits.
-    pub visits: Vec<VisitRow>,
-    /// [`ListVisits::after`] for the next page; `None`: there are no more.
-    pub next: Option<String>,
-}
-
-impl ListVisits {
-    fn matches(&self, state: &State, env: EnvId, id: &str, visit: &Visit) -> bool {
-        self.store.as_ref().is_none_or(|store| *store == visit.store)
-            && self.rep.as_ref().is_none_or(|rep| *rep == visit.rep)
-            && self.from.is_none_or(|from| from <= visit.date)
-            && self.to.is_none_or(|to| visit.date <= to)
-            && self
-                .state
-                .is_none_or(|wanted| wanted == state.visit_state(env, id, visit))
-    }
-
-    pub(crate) fn page(&self, state: &State, env: EnvId) -> VisitPage {
-        let after = state
-            .addressed(env, &self.after)
-            .map_or(self.after.as_str(), |(id, _)| id);
-        let size = page_size(self.limit, LIST_MAX) as usize;
-        let (mut page, mut last) = (VisitPage::default(), after);
-        for (scanned, (id, visit)) in state.visits_after(env, after).enumerate() {
-            if page.visits.len() == size || scanned == VISITS_SCANNED_MAX {
-                page.next = Some(last.to_owned());
-                break;
-            }
-            if self.matches(state, env, id, &visit) {
-                page.visits
-                    .push(VisitRow::new(state, env, id, visit.into_owned()));
-            }
-            last = id;
-        }
-        page
-    }
-}
-
-impl Query for ListVisits {
-    type Output = VisitPage;
-
-    fn run(&self, cx: &Context<'_>) -> Result<VisitPage, CommandError> {
         Ok(cx.env().map(|env| self.page(cx.state, env)).unwrap_or_default())
     }
 }

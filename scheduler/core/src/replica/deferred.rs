@@ -1,5 +1,5 @@
 //! Questions that a new leader cannot answer yet: it is not ready, does not know yet which servers are silent, or has
-//! not yet initialised a new cluster.
+//! not yet initialised a new cluster. Writes also wait here while visits move between memory and disk.
 
 use std::collections::{BTreeSet, VecDeque};
 

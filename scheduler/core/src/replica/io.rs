@@ -18,6 +18,7 @@ use crate::replica::effects::Desired;
 use crate::reply::{RequestError, RunVerdict};
 use crate::request::{Answer, ClientRequest};
 use crate::state::State;
+use crate::state::past::{Found, Lookup};
 use crate::types::*;
 use crate::version::{Build, OtherVersion};
 
@@ -39,6 +40,8 @@ pub enum Input {
     },
     /// The plan that the policy made from the last observation.
     Planned(Plan),
+    /// What a lookup has found; `None` if the store was too busy for it.
+    LookedUp(LookupId, Option<Found>),
     /// A message from this replica to another one was dropped.
     Unreachable(ReplicaId),
     /// A snapshot was sent to another replica; `ok` is false if that failed.
@@ -121,6 +124,8 @@ pub struct Output {
     pub disconnect_all: bool,
     /// An observation for the policy; `Input::Planned` answers it.
     pub plan: Option<Observation>,
+    /// Past visits to read from the disk; [`Input::LookedUp`] answers each.
+    pub lookups: Vec<(LookupId, Lookup)>,
     /// Snapshots to send to followers. They must contain the state as it is after `persist` is written.
     pub snapshots: Vec<SendSnapshot>,
     /// Reports to compute and documents to send. The server does this work outside the core.
@@ -131,7 +136,7 @@ pub struct Output {
     pub events: Vec<Event>,
     /// The state that a received snapshot replaced. Free it on another thread: that takes long if many photos are
     /// queued.
-    pub retired: Option<Box<State>>,
+    pub replaced: Option<Box<State>>,
     /// The cluster runs at a version that this build does not know: end the process and do nothing else.
     pub halt: Option<OtherVersion>,
 }

@@ -35,7 +35,8 @@ pub(super) struct ProposalQueue {
 impl ProposalQueue {
     fn class(&mut self, proposal: &Proposal) -> &mut Class {
         match proposal.origin {
-            Origin::Request(_) => &mut self.clients,
+            // A retirement must not overtake the writes that count on its visits.
+            Origin::Request(_) | Origin::Retire | Origin::Recall(_) => &mut self.clients,
             Origin::Hello(_) | Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty => &mut self.own,
         }
     }

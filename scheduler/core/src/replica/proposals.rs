@@ -55,13 +55,17 @@ pub(super) enum Origin {
     Scale,
     /// One of the leader's own duties, such as an expired lease.
     Duty,
+    /// The leader moves visits to disk.
+    Retire,
+    /// It brings visits back: for a deferred write, or so that they expire.
+    Recall(Option<RequestId>),
 }
 
 impl Origin {
     pub fn request_id(self) -> Option<RequestId> {
         match self {
             Origin::Request(request_id) | Origin::Hello(request_id) => Some(request_id),
-            Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty => None,
+            _ => None,
         }
     }
 }
@@ -247,6 +251,7 @@ impl Replica {
                 });
                 self.answer(request_id, answer, out);
             }
+            (Origin::Retire | Origin::Recall(_), _) => self.past.moved(origin),
             (Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty, _) => {}
         }
     }

@@ -3,15 +3,59 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::past::Waiter;
 use super::visit_watches::{VisitWatch, VisitWatches};
 use super::{Answer, Output, Replica};
 use crate::event::Event;
 use crate::plan::Uncapped;
 use crate::query::{AnyQuery, Context, Freshness, GetJob, WatchVisit, uncapped_estimate};
 use crate::reply::RequestError;
+use crate::state::past::Found;
 use crate::types::{Index, JobId, RequestId, Time};
 
-/// A read that has not been answered yet.
+/// A read that may run now.
+pub(super) struct Read {
+    pub(super) request_id: RequestId,
+    environment: String,
+    query: AnyQuery,
+    is_stale: bool,
+    /// False if a watch must be answered at once.
+    may_wait: bool,
+}
+
+impl Read {
+    pub(super) fn stale(request_id: RequestId, environment: String, query: AnyQuery) -> Read {
+        let at_once = query
+            .get()
+            .map(|&GetJob { job, .. }| AnyQuery::new(GetJob { job, seen: 0 }));
+        Read {
+            request_id,
+            environment,
+            query: at_once.unwrap_or(query),
+            is_stale: true,
+            may_wait: false,
+        }
+    }
+
+    pub(super) fn of_watch(
+        VisitWatch {
+            request_id,
+            environment,
+            query,
+        }: VisitWatch,
+        may_wait: bool,
+    ) -> Read {
+        Read {
+            request_id,
+            environment,
+            query: AnyQuery::new(query),
+            is_stale: false,
+            may_wait,
+        }
+    }
+}
+
+/// A linearizable read that may not run yet.
 struct PendingRead {
     request_id: RequestId,
     environment: String,
@@ -140,19 +184,47 @@ impl Replica {
             .into_iter()
             .partition(|read| read.at.is_some_and(|index| index <= applied));
         self.reads.waiting = rest;
-        for reading in due {
-            self.answer_read(reading, out);
-        }
-    }
-
-    fn answer_read(&mut self, read: PendingRead, out: &mut Output) {
-        let PendingRead {
+        for PendingRead {
             request_id,
             environment,
             query,
             ..
+        } in due
+        {
+            self.begin_read(
+                Read {
+                    request_id,
+                    environment,
+                    query,
+                    is_stale: false,
+                    may_wait: true,
+                },
+                out,
+            );
+        }
+    }
+
+    /// Runs a read, or returns true if it first waits for past visits.
+    pub(super) fn begin_read(&mut self, read: Read, out: &mut Output) -> bool {
+        let Some(lookup) = read.query.lookup(&self.context(&read.environment)) else {
+            self.finish_read(read, Found::NOTHING, out);
+            return false;
+        };
+        self.look_up(lookup, Waiter::Read(read), out);
+        true
+    }
+
+    /// Answers a read, or lets it wait for a change.
+    pub(super) fn finish_read(&mut self, read: Read, past: &Found, out: &mut Output) {
+        let Read {
+            request_id,
+            environment,
+            query,
+            is_stale,
+            may_wait,
         } = read;
-        if let Some(query) = query.get::<WatchVisit>() {
+        let may_wait = may_wait && self.leader.is_some();
+        if may_wait && let Some(query) = query.get::<WatchVisit>() {
             let watch = VisitWatch {
                 request_id,
                 environment: environment.clone(),
@@ -162,7 +234,8 @@ impl Replica {
                 return self.reads.visit_watches.push(watch);
             }
         }
-        if let Some(&GetJob { job: id, seen }) = query.get()
+        if may_wait
+            && let Some(&GetJob { job: id, seen }) = query.get()
             && let Some(env) = self.state.environments.find(&environment)
             && let Some(job) = self.state.jobs.get_in(env, id)
         {
@@ -178,7 +251,11 @@ impl Replica {
                 self.refresh_outlooks(env, job.spec);
             }
         }
-        let answer = self.run(&environment, &query, None);
+        let freshness = is_stale.then(|| Freshness {
+            index: self.state.applied(),
+            age: self.age(),
+        });
+        let answer = self.run(&environment, &query, past, freshness);
         self.answer(request_id, answer, out);
     }
 
@@ -196,45 +273,27 @@ impl Replica {
         }
     }
 
-    /// Answers reads that have waited for their visits, each with the visit as it is now.
-    pub(super) fn end_visit_watches(&mut self, watches: Vec<VisitWatch>, out: &mut Output) {
-        for watch in watches {
-            let answer = self.run(&watch.environment, &AnyQuery::new(watch.query), None);
-            self.answer(watch.request_id, answer, out);
-        }
-    }
-
     /// The answer that ends a watch: the job as it is now.
     pub(super) fn watched(&self, environment: &str, job: JobId) -> Result<Answer, RequestError> {
-        self.run(environment, &AnyQuery::new(GetJob { job, seen: 1 }), None)
-    }
-
-    /// Answers a read from the applied state at once, also one that would watch a job.
-    pub(super) fn answer_stale(
-        &mut self,
-        request_id: RequestId,
-        environment: &str,
-        query: AnyQuery,
-        out: &mut Output,
-    ) {
-        let at_once = query
-            .get()
-            .map(|&GetJob { job, .. }| AnyQuery::new(GetJob { job, seen: 0 }));
-        let freshness = Freshness {
-            index: self.state.applied(),
-            age: self.age(),
-        };
-        let answer = self.run(environment, &at_once.unwrap_or(query), Some(freshness));
-        self.answer(request_id, answer, out);
+        self.run(
+            environment,
+            &AnyQuery::new(GetJob { job, seen: 1 }),
+            Found::NOTHING,
+            None,
+        )
     }
 
     fn run(
         &self,
         environment: &str,
         query: &AnyQuery,
+        past: &Found,
         freshness: Option<Freshness>,
     ) -> Result<Answer, RequestError> {
-        let mut cx = self.context(environment);
+        let mut cx = Context {
+            past,
+            ..self.context(environment)
+        };
         if freshness.is_some() {
             cx.replication = None;
         }
@@ -251,6 +310,7 @@ impl Replica {
         Context {
             environment,
             state: &self.state,
+            past: Found::NOTHING,
             leader: self.leader.as_ref(),
             replication: Some(self),
             now: self.clock_now(),

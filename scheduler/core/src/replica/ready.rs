@@ -370,7 +370,9 @@ impl Replica {
             .reads
             .visit_watches
             .take_changed(&self.state, &reply, &events);
-        self.end_visit_watches(changed, out);
+        for watch in changed {
+            self.begin_read(super::reads::Read::of_watch(watch, true), out);
+        }
         out.events.extend(events);
         if let Some((proposed, origin)) = self.unapplied.remove(index, self.elapsed) {
             if proposed == term {

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::past::Waiter;
+use super::reads::Read;
 use super::{Answer, ClientRequest, Origin, Output, Replica, Request, Shed, overload};
 use crate::command::Command;
 use crate::limits::*;
@@ -22,6 +24,13 @@ pub(super) struct OpenRequests {
 }
 
 impl OpenRequests {
+    fn set_deadline(&mut self, request_id: RequestId, deadline: Mono) {
+        if let Some(before) = self.open.insert(request_id, deadline) {
+            self.by_time.remove(&(before, request_id));
+        }
+        self.by_time.insert((deadline, request_id));
+    }
+
     /// µs left until a request times out; `None` if it has timed out or was answered.
     pub(super) fn remaining(&self, request_id: RequestId, now: Mono) -> Option<u64> {
         let deadline = self.open.get(&request_id)?;
@@ -42,30 +51,30 @@ impl Replica {
             .map_or(REQUEST_TIMEOUT, micros)
             .min(REQUEST_TIMEOUT_MAX);
         let deadline = Mono(self.now.mono.0.saturating_add(timeout));
-        self.requests.open.insert(request.id, deadline);
-        self.requests.by_time.insert((deadline, request.id));
+        self.requests.set_deadline(request.id, deadline);
         if self.requests.open.len() > self.config.limits.requests {
             let refused = overload("too many requests at once", request.id, request.trace);
             self.refusals.record(self.now.mono, Shed::Proposals);
             return self.answer(request.id, Err(refused), out);
         }
         if matches!(request.request, Request::Query { stale: true, .. }) {
-            return self.serve(*request, out);
+            return self.serve(request, out);
         }
         match &self.leader {
             None => {
                 let leader = self.leader_id().filter(|id| *id != self.config.id);
                 self.answer(request.id, Err(RequestError::NotLeader { leader }), out);
             }
-            Some(_) if !self.may_serve(&request.request) => self.defer(request, out),
-            Some(_) => self.serve(*request, out),
+            Some(_) if !self.may_serve(&request) => self.defer(request, out),
+            Some(_) => self.serve(request, out),
         }
     }
 
     /// True if this leader can answer the request now. It must have applied an entry of its own term. For some requests
     /// it must also know which servers are unreachable. Requests that depend on the cluster's version must wait until a
     /// new cluster is initialised.
-    fn may_serve(&self, request: &Request) -> bool {
+    fn may_serve(&self, asked: &ClientRequest) -> bool {
+        let request = &asked.request;
         let needs_version = match request {
             Request::Command(command) => command.command().since() > crate::version::FIRST,
             Request::Resume { .. } => true,
@@ -73,7 +82,10 @@ impl Replica {
             _ => false,
         };
         let has_begun = !self.state.members.is_empty();
-        self.is_ready() && self.knows_who_is_silent(request) && (has_begun || !needs_version)
+        self.is_ready()
+            && self.knows_who_is_silent(request)
+            && (has_begun || !needs_version)
+            && !self.waits_for_move(asked)
     }
 
     /// Queues a request until this new leader can answer it. Refuses the request if the queue is over its limit in
@@ -94,6 +106,7 @@ impl Replica {
     /// Processes the requests that were queued while this new leader was not ready. Refuses them if it has lost
     /// leadership.
     pub(super) fn serve_deferred(&mut self, out: &mut Output) {
+        self.past.has_moved = false;
         if self.leader.is_some() && !self.is_ready() {
             return;
         }
@@ -101,16 +114,25 @@ impl Replica {
             if !self.is_ready() {
                 let leader = self.leader_id().filter(|id| *id != self.config.id);
                 self.answer(request.id, Err(RequestError::NotLeader { leader }), out);
-            } else if !self.may_serve(&request.request) {
+            } else if !self.may_serve(&request) {
                 self.deferred.push(request);
             } else {
-                self.serve(*request, out);
+                self.serve(request, out);
             }
         }
     }
 
+    /// Routes a question. A write first waits for the past visits that it needs.
+    fn serve(&mut self, request: Box<ClientRequest>, out: &mut Output) {
+        let env = self.state.environments.find(&request.by.environment);
+        match env.and_then(|env| self.state.lookup_for(env, &request.request, self.clock_now())) {
+            Some(lookup) => self.look_up(lookup, Waiter::Write(request), out),
+            None => self.route(*request, out),
+        }
+    }
+
     /// Passes a question on to what handles its request.
-    fn serve(&mut self, client_request: ClientRequest, out: &mut Output) {
+    pub(super) fn route(&mut self, client_request: ClientRequest, out: &mut Output) {
         let ClientRequest {
             id,
             by,
@@ -124,7 +146,9 @@ impl Replica {
         }
         match request {
             Request::Query { query, stale: false } => self.reads.push(id, by.environment, query),
-            Request::Query { query, stale: true } => self.answer_stale(id, &by.environment, query, out),
+            Request::Query { query, stale: true } => {
+                _ = self.begin_read(Read::stale(id, by.environment, query), out)
+            }
             Request::Hello { join, session } => self.on_hello(id, by, join, session, out),
             Request::Open(open) => self.request_open(id, by, is_tenant, trace, open, out),
             Request::Transfer(to) => self.request_transfer(id, to, out),
@@ -213,7 +237,7 @@ impl Replica {
             .by_time
             .iter()
             .take_while(|(deadline, _)| *deadline <= now);
-        let due: BTreeSet<RequestId> = due.map(|(_, request_id)| *request_id).collect();
+        let mut due: BTreeSet<RequestId> = due.map(|(_, request_id)| *request_id).collect();
         if due.is_empty() {
             return;
         }
@@ -223,7 +247,14 @@ impl Replica {
             .reads
             .visit_watches
             .take(|watch| due.contains(&watch.request_id));
-        self.end_visit_watches(unchanged, out);
+        for watch in unchanged {
+            let request_id = watch.request_id;
+            if self.begin_read(Read::of_watch(watch, false), out) {
+                due.remove(&request_id);
+                self.requests
+                    .set_deadline(request_id, Mono(now.0 + REQUEST_TIMEOUT));
+            }
+        }
         self.deferred.forget(&due);
         for request_id in due {
             let answer = match watched.remove(&request_id) {

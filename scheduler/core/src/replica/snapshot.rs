@@ -207,7 +207,7 @@ impl Replica {
         let state = self.incoming.take().expect("the state came with the message");
         assert_eq!(state.applied(), meta.index);
         assert!(meta.index > self.state.applied(), "a snapshot never goes back");
-        out.retired = Some(Box::new(std::mem::replace(&mut self.state, *state)));
+        out.replaced = Some(Box::new(std::mem::replace(&mut self.state, *state)));
         self.raft.mut_store().reset(meta.index, meta.term);
         self.raft.mut_store().conf_state = conf_state(&self.state.members.voters());
         persist.install = Some((meta.index, meta.term));

@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 36] = [
+    pub const CHECKS: [Check; 37] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
@@ -59,6 +59,7 @@ impl State {
         (number::SERVER_LOAD, "server load", |state| {
             state.rolls.load.check()
         }),
+        (number::PAST, "past visits", |state| state.past.check()),
     ];
 
     /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.
@@ -120,6 +121,12 @@ impl State {
             assert_eq!(environment.jobs, unended, "unended jobs of {name}");
             // The tasks of deleted jobs are counted only in `submitted` and `deleted`.
             let mut book = books.remove(&env).unwrap_or_default();
+            if let Some(past) = self.past.of(env) {
+                book.submitted += past.tasks();
+                book.succeeded += past.succeeded;
+                book.failed += past.failed;
+                book.cancelled += past.cancelled;
+            }
             book.submitted += environment.counts.deleted;
             book.deleted = environment.counts.deleted;
             assert_eq!(environment.counts, book, "books of {name}");
@@ -131,6 +138,9 @@ impl State {
     fn check_specs(&self) {
         self.specs.check();
         let mut uses = BTreeMap::<_, u64>::new();
+        for (env, past) in self.past.tallies.iter() {
+            uses.extend(past.specs.iter().map(|(spec, jobs)| ((*env, *spec), *jobs)));
+        }
         for ((env, _), job) in self.jobs.table.iter() {
             *uses.entry((*env, job.spec)).or_default() += 1;
         }

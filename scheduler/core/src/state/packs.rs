@@ -16,8 +16,8 @@ pub const PACK_FORMAT: u8 = 1;
 
 /// The seal's key among the stored packs. A pack has the key of its first record, and no table has the number 0.
 const SEAL: &[u8] = &[0];
-/// Above the keys of all records.
-const END: &[u8] = &[u8::MAX];
+/// Above the keys of all records that are in memory.
+const END: &[u8] = &[number::PAST_RECORDS];
 /// While records are loaded, they are packed after each this many.
 const PACK_EVERY: usize = 1_024;
 
@@ -77,10 +77,25 @@ impl State {
         let mut state = State::unloaded();
         let packing = Packing { after: 0, ..PACKING };
         for (count, (key, value)) in (1..).zip(records) {
+            if key.as_ref().starts_with(END) {
+                state.past.load(key.as_ref(), value.as_ref());
+                continue;
+            }
             state.load_record(key.as_ref(), value.as_ref())?;
             if count % PACK_EVERY == 0 {
                 store(state.pack_tables(packing));
             }
+        }
+        if !state.past.is_whole() {
+            let (table, why) = (
+                number::PAST_RECORDS,
+                "the past visits are not those that were written",
+            );
+            return Err(Corrupt {
+                table,
+                key: Vec::new(),
+                why,
+            });
         }
         store(state.pack(packing));
         Ok(state.loaded())

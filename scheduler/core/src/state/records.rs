@@ -21,8 +21,10 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 36] {
+    fn tables(&mut self) -> [&mut dyn Settles; 37] {
         [
+            // First, since it keeps the changes from before a loan.
+            &mut self.past,
             &mut self.meta,
             &mut self.environments.table,
             &mut self.specs.table,
@@ -102,6 +104,7 @@ impl State {
             self.uploads.photos.digest(),
             self.uploads.settings.digest(),
             self.places.digest(),
+            self.past.tallies.digest(),
         ];
         let mut sum = Digest::default();
         tables.iter().for_each(|digest| sum.add(digest.0));
@@ -206,13 +209,13 @@ impl State {
             number::VISITS => self.visits.table.load(key, value),
             number::VISIT_PHOTOS => self.uploads.photos.load(key, value),
             number::UPLOAD_SETTINGS => self.uploads.settings.load(key, value),
+            number::PAST => self.past.tallies.load(key, value),
             number::PLACES => self.places.load(key, value),
             _ => Err(corrupt("unknown table")),
         }
     }
 
-    /// Passes the records of all tables to `each` as they are on disk: key and value. Call [`State::take_changes`]
-    /// first.
+    /// Passes the records in memory to `each` as they are on disk: key and value. Call [`State::take_changes`] first.
     pub fn dump(&self, mut each: impl FnMut(Vec<u8>, Vec<u8>)) {
         self.meta.dump(&mut each);
         self.environments.table.dump(&mut each);
@@ -248,6 +251,7 @@ impl State {
         self.visits.table.dump(&mut each);
         self.outages.table.dump(&mut each);
         self.places.dump(&mut each);
+        self.past.tallies.dump(&mut each);
         self.uploads.photos.dump(&mut each);
         self.uploads.settings.dump(&mut each);
     }

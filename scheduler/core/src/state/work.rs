@@ -8,6 +8,7 @@ pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod outcomes;
 pub(crate) mod overdue;
+pub mod past;
 pub(crate) mod reassignment;
 pub(crate) mod requests;
 pub(crate) mod retries;

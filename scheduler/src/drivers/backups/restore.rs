@@ -14,6 +14,7 @@ use rebound_core::records::table::{Digest, record_hash};
 use rebound_core::replica::Persist;
 use rebound_core::replica::snapshot::SnapshotMeta;
 use rebound_core::state::State;
+use rebound_core::state::past::Lookup;
 use rebound_core::types::{ClusterId, Index, Time};
 use rebound_core::version::Versions;
 use rebound_service::backend::Name;
@@ -32,6 +33,7 @@ use crate::drivers::restore::{self, RestoreError, RestoreTarget};
 use crate::drivers::store::Store;
 use crate::drivers::store::identity::Identity;
 use crate::drivers::store::pairs::{KEPT_FAMILY, chunks};
+use crate::drivers::store::photos::Reader;
 
 /// How many pieces are fetched ahead of their use.
 const PIECES_AHEAD: usize = 8;
@@ -160,7 +162,7 @@ pub async fn restore(
                 ..config.clone()
             };
             let files = OfflineFiles::open(&staged).map_err(|error| error.to_string())?;
-            run.fetch_files(&state, Purpose::Restore(&files))?;
+            run.fetch_files(&store, &state, Purpose::Restore(&files))?;
             if authority == Authority::Keep
                 && config.tls.mode != TlsMode::Off
                 && let Some(kept) = run.authority()?
@@ -184,8 +186,8 @@ pub async fn verify(source: &Source, scratch: &Path, files_max: usize) -> Result
             tempfile::tempdir_in(&scratch).map_err(|error| format!("{}: {error}", scratch.display()))?;
         let mut run = Run::plan(&source, folder.path())?;
         let identity = Identity::draw("test-0".to_owned(), 1, Vec::new());
-        let (_, state) = run.load(&folder.path().join("data"), &identity, &StoreConfig::default())?;
-        run.fetch_files(&state, Purpose::Verify(files_max))?;
+        let (store, state) = run.load(&folder.path().join("data"), &identity, &StoreConfig::default())?;
+        run.fetch_files(&store, &state, Purpose::Verify(files_max))?;
         if let Err(why) = run.authority() {
             run.done.problems.push(why);
         }
@@ -423,9 +425,10 @@ impl Run {
         differs.map_or(Ok(()), |why| Err(format!("after the replay, {why}")))
     }
 
-    fn fetch_files(&mut self, state: &State, purpose: Purpose<'_>) -> Result<(), String> {
+    fn fetch_files(&mut self, store: &Store, state: &State, purpose: Purpose<'_>) -> Result<(), String> {
+        let past = Reader::new(store.disk().clone(), 0).look_up(&Lookup::all_files());
         let uploads = state
-            .uploaded_files()
+            .uploaded_files(&past)
             .filter_map(|(environment, file)| Name::of_upload(environment, file).ok());
         // A running cluster's head follows its newest segment within moments. That is no fault of the backups.
         let needed = match (&purpose, &self.head) {

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, Options,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType,
+    DBRecoveryMode, Options,
 };
 
 use super::{FAMILIES, LOG, META, STATE, STATE_B, StoreError, failed};
@@ -66,10 +67,10 @@ fn db_options(config: &StoreConfig, create: bool) -> Options {
 fn family_options(name: &str, cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
-    // Nobody looks up single live records, so a filter of their keys would only take memory.
-    if ![STATE, STATE_B].contains(&name) {
-        table.set_bloom_filter(10.0, false);
-    }
+    table.set_bloom_filter(10.0, false);
+    // Indexes and filters grow with history. In pieces, they need no memory beside the cache.
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_partition_filters(true);
     table.set_format_version(5);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);

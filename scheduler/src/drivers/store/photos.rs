@@ -57,7 +57,7 @@ type Pair = (Box<[u8]>, Box<[u8]>);
 
 /// Reads kept records, with a small cache of photo lists.
 pub struct Reader {
-    disk: Arc<Disk>,
+    pub(super) disk: Arc<Disk>,
     lists: Mutex<ListCache>,
 }
 
@@ -95,7 +95,7 @@ impl Reader {
 
     /// Repeats a read if a received snapshot replaced the records meanwhile: the old records are then deleted
     /// immediately, so the read may have missed some.
-    fn consistent<T>(&self, read: impl Fn() -> T) -> T {
+    pub(super) fn consistent<T>(&self, read: impl Fn() -> T) -> T {
         loop {
             let before = self.disk.live();
             let found = read();
@@ -214,7 +214,7 @@ impl Reader {
 
     /// Unwraps what was read. An unreadable record ends the process, like a failed write: otherwise answers would lack
     /// the record for as long as this server leads, although other servers have it.
-    fn intact<T, E: std::fmt::Display>(&self, read: Result<T, E>) -> T {
+    pub(super) fn intact<T, E: std::fmt::Display>(&self, read: Result<T, E>) -> T {
         read.unwrap_or_else(|why| {
             panic!(
                 "data_dir {}: a record is unreadable, so this server stops: {why}; if that is so again, replace it with \

@@ -1,4 +1,4 @@
-//! The threads of the store: one writes what the replica wants persisted, in order; two read kept records; and one
+//! The threads of the store: one writes what the replica wants persisted, in order; one for each [`Lane`] reads; and one
 //! watches RocksDB's background work. [`start`] starts them.
 
 use std::sync::Arc;
@@ -39,6 +39,8 @@ pub enum Lane {
     Desired,
     /// For reads that answer questions.
     Answers,
+    /// For lists and searches of past visits, which may take tenths of a second.
+    Searches,
 }
 
 /// A piece of work for the store (not a job of photos). The store does such work in the order of its queue.
@@ -86,6 +88,7 @@ pub fn start(
         _ends: ends,
         desired: lane("store-desired")?,
         answers: lane("store-answers")?,
+        searches: lane("store-searches")?,
         durable,
     };
     let thread = Builder::new()
@@ -121,6 +124,7 @@ struct Writer {
     _ends: SyncSender<()>,
     desired: ReadThread,
     answers: ReadThread,
+    searches: ReadThread,
     durable: Durable,
 }
 
@@ -135,6 +139,7 @@ impl Writer {
                     let lane = match lane {
                         Lane::Desired => &self.desired.0,
                         Lane::Answers => &self.answers.0,
+                        Lane::Searches => &self.searches.0,
                     };
                     // The lane's thread lives as long as this one (a panic ends the whole process), so the only
                     // possible error is a full queue. The writer does not wait for reads.
@@ -158,7 +163,7 @@ impl Writer {
 
     /// Finishes the queued reads, and ends the threads that run them.
     fn end(self) {
-        for (reads, thread) in [self.desired, self.answers] {
+        for (reads, thread) in [self.desired, self.answers, self.searches] {
             drop(reads);
             let _ = thread.join();
         }

@@ -3,7 +3,7 @@
 use jiff::civil::Date;
 use rebound_core::codec::client;
 use rebound_core::command::Open;
-use rebound_core::limits::{NAME_BYTES_MAX, VISIT_IDLE};
+use rebound_core::limits::{NAME_BYTES_MAX, VISIT_IDLE, VISITS_SCANNED_MAX};
 use rebound_core::query::{IsConfined, ListVisits, VisitRow, VisitView, WatchVisit};
 use rebound_core::reply::CommandError;
 use rebound_core::state::visits::{
@@ -218,6 +218,7 @@ pub(super) async fn visits(
         return Ok(v1::VisitsReply::default());
     }
     let mut query = ListVisits {
+        newest_first: request.newest_first,
         after: request.after,
         limit: request.limit,
         store: unless_empty(request.store),
@@ -226,22 +227,18 @@ pub(super) async fn visits(
         from: date("from", &request.from)?,
         to: date("to", &request.to)?,
     };
-    let mut page = service.view(call, request.timeout_us, query.clone()).await?;
-    // A short page ends at the last visit that was looked at. A rep must not learn the id of another's visit from that.
-    while call.rep().is_some()
-        && let Some(next) = page.next.take()
-    {
-        if let Some(own) = page.visits.last() {
-            page.next = Some(own.id.clone());
-            break;
+    // The core looks at few past visits at a time.
+    let (size, mut scanned, mut visits) = (query.size(), 0, Vec::new());
+    loop {
+        let page = service.view(call, request.timeout_us, query.clone()).await?;
+        visits.extend(page.visits.into_iter().map(message));
+        scanned += page.scanned;
+        let next = page.next.unwrap_or_default();
+        if next.is_empty() || visits.len() == size || scanned >= VISITS_SCANNED_MAX {
+            return Ok(v1::VisitsReply { visits, next });
         }
-        query.after = next;
-        page = service.view(call, request.timeout_us, query.clone()).await?;
+        (query.after, query.limit) = (next, (size - visits.len()) as u32);
     }
-    Ok(v1::VisitsReply {
-        visits: page.visits.into_iter().map(message).collect(),
-        next: page.next.unwrap_or_default(),
-    })
 }
 
 /// The visit that the fields `visit` and `by_id` of a request name.

@@ -39,6 +39,7 @@ fn brought_by(command: &Command) -> u16 {
         Command::AuditCalls(_) | Command::AuditFor { .. } | Command::MemberMove { .. } => 4,
         Command::Document(_) | Command::DocumentSent { .. } => 5,
         Command::Visit(_) | Command::Revoke { .. } => 8,
+        Command::Past(_) => 12,
         Command::Roll(_) => 10,
         Command::Upload(_) => 9,
         Command::Sleep(_) => 10,

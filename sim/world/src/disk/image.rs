@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use rebound_core::records::table::Corrupt;
+use rebound_core::state::past::{Found, Lookup};
 use rebound_core::state::{PacksUnfit, State};
 use rebound_core::types::{Index, Term};
 
@@ -94,6 +95,18 @@ impl Image {
             // A real server would go on with the records. Here only a fault of ours can be the cause.
             Err(why) => panic!("C2: {why}"),
         }
+    }
+
+    /// Reads past visits.
+    pub fn look_up(&self, lookup: &Lookup) -> Found {
+        lookup.run(&self.state).expect("records of our own are readable")
+    }
+
+    /// The state with all its past visits, for reading.
+    pub fn whole_state(&self) -> State {
+        let mut state = self.load_state().expect("records of our own are readable");
+        drop(state.lend(&mut self.look_up(&Lookup::all_visits())));
+        state
     }
 
     /// raft's hard state as it is stored; it may be damaged.

@@ -34,6 +34,7 @@ impl Extremes {
         let plain = (Limits::default(), PlacementLimits::default(), Settings::default());
         let mut more = rng.branch("more");
         let mut packs = rng.branch("packs");
+        let mut past = rng.branch("past");
         let limits = Limits {
             propose_bytes_per_handle: pick(rng, plain.0.propose_bytes_per_handle, &[1, 4_096]),
             propose_bytes_waiting: pick(rng, plain.0.propose_bytes_waiting, &[1_024, 16_384]),
@@ -52,6 +53,7 @@ impl Extremes {
             coming: pick(&mut more, plain.0.coming, &[0, 1]),
             overload_age: pick(&mut more, plain.0.overload_age, &[MILLISECOND, 30 * SECOND]),
             caught_up: pick(&mut more, plain.0.caught_up, &[1, 20]),
+            retire_after: pick(&mut past, 0, &[3 * SECOND]),
             packing: Packing {
                 rows: pick(&mut packs, SMALL_PACKS.rows, &[1, 5]),
                 after: pick(&mut packs, SMALL_PACKS.after, &[0, 30]),
@@ -78,7 +80,11 @@ impl Extremes {
         let forgets = rng.chance(300_000);
         let settings = Settings {
             key_for: if forgets { MINUTE } else { plain.2.key_for },
-            retention: if forgets { MINUTE } else { plain.2.retention },
+            retention: if forgets {
+                pick(&mut past, MINUTE, &[2 * MINUTE])
+            } else {
+                plain.2.retention
+            },
             lease: pick(rng, plain.2.lease, &[WORKER_LEASE_MIN, 30 * SECOND]),
             grace: pick(rng, plain.2.grace, &[0, 5 * SECOND]),
             max_attempts: pick(rng, plain.2.max_attempts, &[1, 2, 10]),

@@ -5,6 +5,7 @@ use rebound_agent::machine::Input as AgentInput;
 use rebound_core::plan::Plan;
 use rebound_core::replica::{Answer, ClientRequest, Input};
 use rebound_core::reply::RequestError;
+use rebound_core::state::past::Lookup;
 use rebound_core::types::*;
 use rebound_proto::v1;
 
@@ -47,6 +48,13 @@ pub(crate) enum SimEvent {
         server: u64,
         epoch: u64,
         plan: Plan,
+    },
+    /// A server's store reads past visits.
+    LookUp {
+        server: u64,
+        epoch: u64,
+        id: LookupId,
+        lookup: Lookup,
     },
     /// A server sends a visit's report again, unless the log says by now that the report was sent.
     Resend(reports::Resend),
@@ -193,6 +201,7 @@ impl World {
             | SimEvent::Synced { server, .. }
             | SimEvent::Gathered { server, .. }
             | SimEvent::RequestArrives { server, .. }
+            | SimEvent::LookUp { server, .. }
             | SimEvent::Planned { server, .. }
             | SimEvent::Resend(reports::Resend { server, .. })
             | SimEvent::SnapshotDone { server, .. }
@@ -228,6 +237,12 @@ impl World {
                 sends,
             } => self.synced(server, epoch, order, id, installs, sends),
             SimEvent::Planned { server, epoch, plan } => self.input(server, epoch, Input::Planned(plan)),
+            SimEvent::LookUp {
+                server,
+                epoch,
+                id,
+                lookup,
+            } => self.look_up(server, epoch, id, &lookup),
             SimEvent::Resend(report) => self.resend_report(report),
             SimEvent::SnapshotHalf { server, epoch } => self.snapshot_half_sent(server, epoch),
             SimEvent::Snapshot {

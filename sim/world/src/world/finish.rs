@@ -230,6 +230,8 @@ impl World {
             let (id, image) = (server.id(), server.disk.image());
             let state = server.replica.as_ref().expect("all are up").state();
             records::check(state);
+            let whole = (state.past.epoch() > 0).then(|| image.whole_state());
+            let state = whole.as_ref().unwrap_or(state);
             for client in self.clients.iter().filter(|client| client.job.is_some()) {
                 let job = client.job.expect("filtered");
                 let Some((env, record)) = state.jobs.get(job) else {

@@ -223,6 +223,7 @@ impl World {
                 },
             );
         }
+        self.order_lookups(id, epoch, out.lookups);
         self.run_document_tasks(id, out.document_tasks);
         if !self.call_cloud(id, epoch, out.calls) {
             return false;

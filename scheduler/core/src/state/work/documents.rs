@@ -62,7 +62,7 @@ pub struct Document {
     /// Hash of the last part's content, with which a repeated request is recognised.
     last: Hash,
     /// Sum of the hashes of the content's kept records.
-    kept: u128,
+    pub(super) kept: u128,
 }
 
 /// Parts of a revision that is not complete yet.
@@ -206,7 +206,7 @@ impl Documents {
         sum
     }
 
-    fn insert(&mut self, key: Revision, document: Document) {
+    pub(super) fn insert(&mut self, key: Revision, document: Document) {
         if let Some(at) = document.expires {
             self.ends.insert((at, key.clone()));
         }
@@ -218,9 +218,14 @@ impl Documents {
     }
 
     fn remove(&mut self, context: &mut Context, key: &Revision) {
-        let Some(document) = self.table.remove(key) else {
-            return;
-        };
+        if let Some(document) = self.take(key) {
+            forget(context, document.id);
+        }
+    }
+
+    /// Removes a revision's record, and leaves its content on disk.
+    pub(super) fn take(&mut self, key: &Revision) -> Option<Document> {
+        let document = self.table.remove(key)?;
         if let Some(at) = document.expires {
             self.ends.remove(&(at, key.clone()));
         }
@@ -228,7 +233,7 @@ impl Documents {
         if let Some(report) = report_key(key, &document) {
             self.reports.remove(&report);
         }
-        forget(context, document.id);
+        Some(document)
     }
 
     /// Deletes the revisions of a document whose numbers are below `revision`.

@@ -147,7 +147,7 @@ impl State {
 
     /// Deletes a deleted job's records of appends and retries. `rows` is the most that may be deleted, and is lowered
     /// by the number deleted. Returns true if nothing is left.
-    fn clear(&mut self, env: EnvId, id: JobId, rows: &mut usize) -> bool {
+    pub(super) fn clear(&mut self, env: EnvId, id: JobId, rows: &mut usize) -> bool {
         let all = (env, id, 0)..=(env, id, u64::MAX);
         let appends: Vec<_> = self
             .jobs
@@ -179,7 +179,9 @@ impl State {
     /// between them share one range.
     fn drop_kept(&self, context: &mut Context, deleted: &mut [JobId]) {
         deleted.sort_unstable();
-        for group in deleted.chunk_by(|a, b| !self.jobs.has_any(*a..*b)) {
+        // Memory does not know where the jobs of past visits lie.
+        let knows_all = self.past.sum(|past| past.jobs) == 0;
+        for group in deleted.chunk_by(|a, b| knows_all && !self.jobs.has_any(*a..*b)) {
             let (first, last) = (group[0], group[group.len() - 1]);
             context.kept_gone.push(kept_range(first, last));
         }

@@ -390,6 +390,12 @@ impl Jobs {
         if job.phase == Phase::Open {
             self.closing.insert((job.close_at, id));
         }
+        if let Some(at) = job.ended {
+            self.ended.insert((at, id));
+        }
+        if job.cost > 0 {
+            self.by_cost.insert((env, job.cost, id));
+        }
         self.table.insert((env, id), job);
     }
 

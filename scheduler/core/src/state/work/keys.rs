@@ -74,6 +74,11 @@ impl Keys {
         })
     }
 
+    /// True if the key with which a job was opened is remembered.
+    pub(crate) fn has(&self, env: EnvId, job: JobId) -> bool {
+        self.table.get(&(env, job)).is_some()
+    }
+
     /// How many keys an environment has.
     pub fn count(&self, env: EnvId) -> u64 {
         self.counts.get(&env).copied().unwrap_or(0)

@@ -32,7 +32,7 @@ impl State {
         let settings = &self.meta().settings;
         let (open_for, jobs_max) = (settings.open_for, settings.jobs_max);
         let tasks_max = settings.tasks_per_job_max;
-        if self.jobs.len() as u64 >= jobs_max {
+        if self.jobs.len() as u64 + self.past.sum(|past| past.jobs) >= jobs_max {
             return Err(CommandError::TooMany {
                 field: "jobs",
                 limit: jobs_max,

@@ -110,11 +110,16 @@ impl Retries {
     /// Makes a task wait until `retry.waiting`, to be given again then.
     pub(crate) fn wait(&mut self, env: EnvId, job: JobId, task: u64, retry: Retry) {
         let until = retry.waiting.expect("a waiting task");
-        self.table.insert((env, job, task), retry);
-        if retry.deaths > 0 {
-            self.suspects.insert((job, task));
-        }
+        self.insert((env, job, task), retry);
         self.later.insert((until, env, job, task));
+    }
+
+    /// Stores a record, without making its task wait.
+    pub(super) fn insert(&mut self, key: (EnvId, JobId, u64), retry: Retry) {
+        self.table.insert(key, retry);
+        if retry.deaths > 0 {
+            self.suspects.insert((key.1, key.2));
+        }
     }
 
     /// Ends a task's wait for another attempt, and records its new fence. Called when the task is assigned to a worker

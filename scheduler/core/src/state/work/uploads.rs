@@ -1,7 +1,7 @@
 //! The photos that clients add to visits under ids of their own. Start with [`VisitPhoto`].
 //!
 //! Each photo has a job of its own, and one entry opens the job and records the photo. So a repeated upload never counts
-//! twice. The bytes are in the file store, which keeps a file only while [`State::fate`] says so.
+//! twice. The bytes are in the file store, which keeps a file only while [`State::fate_in_store`] says so.
 //!
 //! A visit's photos are recorded until the visit is archived and their files are deleted.
 
@@ -11,17 +11,19 @@ use serde::{Deserialize, Serialize};
 
 use super::visits::{ID_LABEL, VisitKey, VisitRef, label};
 use crate::command::Open;
-use crate::limits::{
-    UPLOAD_ADD_WITHIN, UPLOAD_QUOTA_BYTES, UPLOAD_RETENTION, UPLOAD_RETENTION_MAX, VISIT_PHOTOS_MAX,
-};
+use crate::limits::{UPLOAD_QUOTA_BYTES, UPLOAD_RETENTION, UPLOAD_RETENTION_MAX, VISIT_PHOTOS_MAX};
 use crate::records::table::Table;
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, SECOND, Time};
 use crate::validate;
 
+mod files;
 #[cfg(test)]
 mod tests;
+
+pub use files::Fate;
+pub(super) use files::Owner;
 
 /// The label of a job with the client's id of its only photo.
 pub const PHOTO_LABEL: &str = "visit.photo";
@@ -31,7 +33,7 @@ pub const RECEIPT_FIELD: &str = "receipt";
 const DELETED_MAX: usize = 10_000;
 
 /// Identifies the file of one upload. The same bytes get another file each time, so deleting one harms no other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UploadId {
     /// When the file was stored, by the cluster's clock.
     pub at: Time,
@@ -89,16 +91,6 @@ impl VisitPhoto {
     }
 }
 
-/// What the file store must do with an uploaded file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    Keep,
-    /// No photo has the file yet, but one may still get it.
-    Pending,
-    /// No photo has the file, and none ever will.
-    Delete,
-}
-
 /// An environment's settings for uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UploadSettings {
@@ -152,7 +144,7 @@ pub struct Uploads {
 /// What follows from [`Uploads::photos`].
 #[derive(Debug, Default, PartialEq)]
 struct Index {
-    files: BTreeMap<UploadId, Presence>,
+    files: BTreeMap<UploadId, Owner>,
     /// The visits with kept files, by when the oldest was added.
     oldest: BTreeSet<(EnvId, Time, String)>,
     used: BTreeMap<EnvId, Used>,
@@ -168,7 +160,7 @@ impl Index {
     fn add(&mut self, (env, visit): &VisitKey, photos: &[VisitPhoto]) {
         let files = photos
             .iter()
-            .filter_map(|one| Some((one.sent.file?.id, one.presence)));
+            .filter_map(|one| Some((one.sent.file?.id, one.owner(*env))));
         self.files.extend(files);
         if let Some((oldest, own)) = kept(photos) {
             self.oldest.insert((*env, oldest, visit.clone()));
@@ -238,13 +230,13 @@ impl Uploads {
         self.settings.get(&env).copied().unwrap_or_default()
     }
 
-    /// An environment's kept files.
-    pub fn used(&self, env: EnvId) -> Used {
+    /// The kept files of an environment's visits in memory.
+    fn used(&self, env: EnvId) -> Used {
         self.index.used.get(&env).copied().unwrap_or_default()
     }
 
     /// Changes the photos of a visit, and keeps the index right.
-    fn update(&mut self, key: &VisitKey, change: impl FnOnce(&mut Vec<VisitPhoto>)) {
+    pub(super) fn update(&mut self, key: &VisitKey, change: impl FnOnce(&mut Vec<VisitPhoto>)) {
         let mut photos = self.photos.remove(key).unwrap_or_default();
         self.index.remove(key, &photos);
         change(&mut photos);
@@ -334,7 +326,7 @@ impl State {
             });
         }
         let (have, limit) = (
-            self.uploads.used(key.0).bytes,
+            self.uploads_used(key.0).bytes,
             self.uploads.settings(key.0).quota_bytes,
         );
         match bytes {
@@ -389,50 +381,6 @@ impl State {
             self.uploads
                 .update(&visit_of(env, open), |photos| photos.push(photo));
         }
-    }
-
-    /// What the file store must do with a file. [`Fate::Delete`] is final, so a server that lags may say it too.
-    pub fn fate(&self, file: UploadId) -> Fate {
-        match self.uploads.index.files.get(&file) {
-            Some(Presence::Kept) => Fate::Keep,
-            None if self.now().0 < file.at.0.saturating_add(UPLOAD_ADD_WITHIN) => Fate::Pending,
-            _ => Fate::Delete,
-        }
-    }
-
-    /// Like [`State::fate`], but after a restore it keeps unknown files that came after the backup, until the cluster has
-    /// run for [`UPLOAD_RETENTION`]. They may be the old cluster's, and a later backup of it may still be restored.
-    pub fn fate_in_store(&self, file: UploadId) -> Fate {
-        let may_be_ancestors = self.meta().restored.as_ref().is_some_and(|restored| {
-            restored.at.0 < file.at.0.saturating_add(UPLOAD_ADD_WITHIN)
-                && self.now() < self.outages.after(restored.at, UPLOAD_RETENTION)
-        });
-        match self.fate(file) {
-            Fate::Delete if may_be_ancestors && !self.uploads.index.files.contains_key(&file) => Fate::Keep,
-            fate => fate,
-        }
-    }
-
-    /// The files of all photos that are kept, each with the name of its environment.
-    pub fn uploaded_files(&self) -> impl Iterator<Item = (&str, UploadedFile)> {
-        self.uploads.photos.iter().flat_map(|((env, _), photos)| {
-            let name = self.environments.get(*env).map_or("", |one| one.name.as_str());
-            photos.iter().filter_map(move |photo| Some((name, photo.file()?)))
-        })
-    }
-
-    /// The files that were deleted after the first `count` of all environments, each with the name of its environment.
-    /// `None` if this server does not remember them all.
-    pub fn uploads_deleted_after(&self, count: u64) -> Option<Vec<(String, UploadedFile)>> {
-        let Uploads {
-            settings, deleted, ..
-        } = &self.uploads;
-        let all: u64 = settings.iter().map(|(_, one)| one.deletions).sum();
-        let first = deleted.len().checked_sub(all.checked_sub(count)? as usize)?;
-        deleted
-            .range(first..)
-            .map(|(env, file)| Some((self.environments.get(*env)?.name.as_str().to_owned(), *file)))
-            .collect()
     }
 
     /// When the file of a photo that was added at this time is deleted. For a photo that has waited for the end of a

@@ -4,7 +4,7 @@
 //! - `naming`: ids, names, and which visit a new job belongs to.
 //! - `lifecycle`: how a visit opens, closes and ends.
 //! - `active`: the open visits for which a worker is kept ready.
-//! - `by_store`: which visit to a store came before another.
+//! - `listing`: lists by rep, store and date.
 //!
 //! Which visits need a report follows from the records, so a new leader knows it at once. Below cluster version
 //! [`VISITS`] no records are stored: all jobs with the same label `visit` are one visit, and [`State::visit`] derives a
@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::documents::Document;
 use super::jobs::{Job, JobNote, Phase};
 use super::keys::hash;
+use super::past::PastKey;
 use crate::records::Added;
 use crate::records::packed::Notes;
 use crate::records::table::{Table, encode};
@@ -28,13 +29,15 @@ use crate::types::{EntryId, EnvId, JobId, Time};
 use crate::version::VISITS;
 
 mod active;
-mod by_store;
 mod lifecycle;
+mod listing;
 mod naming;
 #[cfg(test)]
 mod tests;
 
 pub use lifecycle::{OpenVisit, Summary, VisitCommand};
+pub(crate) use listing::{listings, scans_before};
+pub(super) use naming::LISTED_MAX;
 pub use naming::VisitRef;
 
 /// The label whose value names the visit that a job's photos belong to.
@@ -64,7 +67,7 @@ pub const ASKED: &str = "asked/";
 
 /// Identifies a visit: its environment and its id.
 pub type VisitKey = (EnvId, String);
-/// An entry of the index by name or by store; see [`naming::name_key`] and [`by_store::store_key`].
+/// An entry of the index by name; see [`naming::name_key`].
 type NameKey = (EnvId, Box<str>);
 
 /// The record of a visit.
@@ -93,6 +96,12 @@ pub struct Visit {
     /// Empty: the environment's; see [`State::visit_recogniser`].
     #[serde(with = "Added::<9, 52>")]
     recogniser: Box<str>,
+    /// When the record was made; 0: before version 12.
+    #[serde(with = "Added::<12, 1>")]
+    opened: Time,
+    /// True if the id is a name that another visit had too, when one of them left memory.
+    #[serde(with = "Added::<12, 2>")]
+    has_namesakes: bool,
 }
 
 /// How a visit closes, or has closed.
@@ -146,6 +155,8 @@ impl Visit {
             changed: 0,
             settles: None,
             recogniser: Box::default(),
+            opened: Time(0),
+            has_namesakes: false,
         }
     }
 
@@ -170,7 +181,7 @@ impl Visit {
     }
 
     /// The next time at which the record changes by itself.
-    fn timer(&self) -> Option<Time> {
+    pub(super) fn timer(&self) -> Option<Time> {
         self.deadline().into_iter().chain(self.settles).min()
     }
 }
@@ -180,7 +191,7 @@ pub fn parse_date(text: &str) -> Option<Date> {
     text.parse().ok().filter(|date: &Date| date.to_string() == text)
 }
 
-fn utc_date(at: Time) -> Date {
+pub(super) fn utc_date(at: Time) -> Date {
     let at = i64::try_from(at.0).ok();
     let at = at.and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
     jiff::tz::Offset::UTC
@@ -189,7 +200,7 @@ fn utc_date(at: Time) -> Date {
 }
 
 /// The date of the visit that a job with these labels begins at `at`.
-fn job_date(labels: &[(String, String)], at: Time) -> Date {
+pub(super) fn job_date(labels: &[(String, String)], at: Time) -> Date {
     let date = |key| label(labels, key).and_then(parse_date);
     date(DATE_LABEL)
         .or_else(|| date(TODAY_LABEL))
@@ -202,15 +213,15 @@ pub fn label<'a>(labels: &'a [(String, String)], key: &str) -> Option<&'a str> {
     Some(value.as_str()).filter(|value| !value.is_empty())
 }
 
-/// All visits.
+/// The visits in memory. The others are [past](super::past).
 pub struct Visits {
     pub(crate) table: Table<VisitKey, Visit>,
     /// The jobs of each visit that has any.
-    jobs: BTreeMap<VisitKey, BTreeSet<JobId>>,
+    pub(super) jobs: BTreeMap<VisitKey, BTreeSet<JobId>>,
     /// The visits whose id is not their name.
     by_name: BTreeSet<NameKey>,
-    /// The visits whose store is known.
-    by_store: BTreeSet<NameKey>,
+    /// The [`listings`] of all visits.
+    lists: BTreeSet<PastKey>,
     /// Visits by their [`Visit::timer`].
     timers: BTreeSet<(Time, VisitKey)>,
     /// Open visits by their [`Visit::last_active`].
@@ -227,7 +238,7 @@ impl Visits {
             table: Table::new(number),
             jobs: BTreeMap::new(),
             by_name: BTreeSet::new(),
-            by_store: BTreeSet::new(),
+            lists: BTreeSet::new(),
             timers: BTreeSet::new(),
             open: BTreeSet::new(),
             due: BTreeSet::new(),
@@ -267,21 +278,21 @@ impl Visits {
         (*at <= now).then_some(key)
     }
 
-    fn insert(&mut self, key: VisitKey, visit: Visit) {
+    pub(super) fn insert(&mut self, key: VisitKey, visit: Visit) {
         self.by_name.extend(naming::name_key(&key, &visit));
-        self.by_store.extend(by_store::store_key(&key, &visit));
+        self.lists.extend(listings(&key, &visit));
         self.timers.extend(visit.timer().map(|at| (at, key.clone())));
         self.open.extend(visit.last_active().map(|at| (at, key.clone())));
         self.table.insert(key, visit);
     }
 
-    fn remove(&mut self, key: &VisitKey) -> Option<Visit> {
+    pub(super) fn remove(&mut self, key: &VisitKey) -> Option<Visit> {
         let visit = self.table.remove(key)?;
         if let Some(name) = naming::name_key(key, &visit) {
             self.by_name.remove(&name);
         }
-        if let Some(store) = by_store::store_key(key, &visit) {
-            self.by_store.remove(&store);
+        for listing in listings(key, &visit) {
+            self.lists.remove(&listing);
         }
         if let Some(at) = visit.timer() {
             self.timers.remove(&(at, key.clone()));
@@ -490,7 +501,7 @@ impl State {
     /// visits whose report is not up to date, because the others are mostly packed.
     pub(crate) fn reindex_visits(&mut self, notes: &Notes) {
         (self.visits.by_name, self.visits.timers) = self.visits.indexes();
-        self.visits.by_store = self.visits.store_index();
+        self.visits.lists = self.visits.list_index();
         self.visits.open = self.visits.open_index();
         let has_ids = self.version() >= VISITS;
         let mut all: BTreeMap<VisitKey, (BTreeSet<JobId>, EntryId)> = BTreeMap::new();
@@ -517,7 +528,7 @@ impl State {
         visits.table.check();
         let (by_name, timers) = visits.indexes();
         assert_eq!(visits.by_name, by_name, "names of visits");
-        assert_eq!(visits.by_store, visits.store_index(), "stores of visits");
+        assert_eq!(visits.lists, visits.list_index(), "lists of visits");
         assert_eq!(visits.timers, timers, "timers of visits");
         assert_eq!(visits.open, visits.open_index(), "open visits");
         assert_eq!(visits.jobs, self.jobs_by_visit(), "jobs of visits");

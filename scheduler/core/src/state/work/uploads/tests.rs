@@ -1,5 +1,6 @@
 use super::*;
 use crate::command::{Command, Entry};
+use crate::limits::UPLOAD_ADD_WITHIN;
 use crate::limits::{RETENTION, VISIT_IDLE};
 use crate::state::work::jobs::Phase;
 use crate::state::work::visits::{OpenVisit, VISIT_LABEL, VisitCommand};
@@ -247,7 +248,7 @@ fn a_restored_cluster_keeps_uploads_from_after_its_backup_for_a_week() {
     })
     .unwrap();
     let later = log.store();
-    let fates = |log: &Log| [orphan, later].map(|file| log.state.fate_in_store(file));
+    let fates = |log: &Log| [orphan, later].map(|file| log.state.fate_in_store(file, &Default::default()));
     log.pass(UPLOAD_ADD_WITHIN);
     assert_eq!(fates(&log), [Fate::Delete, Fate::Keep]);
     log.pass(UPLOAD_RETENTION);

@@ -15,7 +15,7 @@ use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, SECOND, Time};
 use crate::validate;
-use crate::version::VISITS;
+use crate::version::{PAST_VISITS, VISITS};
 
 /// A change of a visit of the caller's environment. Each is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,7 +152,10 @@ impl State {
         Ok(id)
     }
 
-    fn create_visit(&mut self, context: &mut Context, key: VisitKey, visit: Visit) {
+    fn create_visit(&mut self, context: &mut Context, key: VisitKey, mut visit: Visit) {
+        if self.version() >= PAST_VISITS {
+            visit.opened = context.at;
+        }
         // An earlier visit with this id may have left answers behind.
         for kind in [ANSWERS, ASKED] {
             let name = format!("{kind}{}", key.1);
@@ -211,6 +214,7 @@ impl State {
             self.visits.insert(key.clone(), visit);
             if self.is_unused(key) {
                 self.visits.remove(key);
+                self.past.begin_epoch(key.0);
             }
         }
         self.update_due(key);

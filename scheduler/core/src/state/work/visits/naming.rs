@@ -17,7 +17,7 @@ use crate::types::{EnvId, JobId, Time};
 use crate::version::VISITS;
 
 /// How many visits the error about an ambiguous name lists.
-const LISTED_MAX: usize = 10;
+pub(crate) const LISTED_MAX: usize = 10;
 
 /// How a caller names a visit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,10 +57,22 @@ impl State {
 
     /// The text by which people can name this visit and no other: its id, or `NAME@STORE` if the id is a shared name.
     pub fn visit_address(&self, env: EnvId, id: &str, visit: &Visit) -> String {
-        if id == visit.name && self.named(env, id, None).nth(1).is_some() {
+        if id == visit.name && (visit.has_namesakes || self.named(env, id, None).nth(1).is_some()) {
             format!("{id}@{}", visit.store)
         } else {
             id.to_owned()
+        }
+    }
+
+    /// Lets the first visit with this one's name keep its address when either leaves memory.
+    pub(crate) fn note_namesakes(&mut self, key: &VisitKey) {
+        let Some(name) = self.visits.table.get(key).map(|visit| visit.name.clone()) else {
+            return;
+        };
+        if self.named(key.0, &name, None).nth(1).is_some()
+            && let Some(first) = self.visits.table.get_mut(&(key.0, name.clone()))
+        {
+            first.has_namesakes = first.name == name;
         }
     }
 
@@ -81,7 +93,7 @@ impl State {
     }
 
     /// The visits with this name, and with this store if one is given.
-    pub(super) fn named<'a>(
+    pub(crate) fn named<'a>(
         &'a self,
         env: EnvId,
         name: &'a str,
@@ -154,12 +166,7 @@ impl State {
             visit.must_be_at(id, store.unwrap_or_default())?;
             return Ok(Some(id.to_owned()));
         }
-        let date = label(labels, DATE_LABEL).and_then(parse_date);
-        let fits = |(id, visit): &(&str, &Visit)| {
-            !visit.archived
-                && date.map_or_else(|| self.is_recent(env, id, visit, now), |date| date == visit.date)
-        };
-        let current = |store| self.named(env, name, store).filter(fits);
+        let current = |store| self.joinable(env, name, store, labels, now);
         let latest = |store| current(Some(store)).max_by_key(|(_, visit)| visit.date);
         // A visit without a store takes that of the first job that names one.
         let found = match store.and_then(latest).or_else(|| latest("")) {
@@ -171,6 +178,22 @@ impl State {
         found.map_or_else(new, Ok).map(Some)
     }
 
+    /// Those of the [`State::named`] visits that a job with these labels may join.
+    pub(crate) fn joinable<'a>(
+        &'a self,
+        env: EnvId,
+        name: &'a str,
+        store: Option<&'a str>,
+        labels: &[(String, String)],
+        now: Time,
+    ) -> impl Iterator<Item = (&'a str, &'a Visit)> {
+        let date = label(labels, DATE_LABEL).and_then(parse_date);
+        self.named(env, name, store).filter(move |(id, visit)| {
+            !visit.archived
+                && date.map_or_else(|| self.is_recent(env, id, visit, now), |date| date == visit.date)
+        })
+    }
+
     /// True if a visit is open, or at most [`VISIT_JOIN_DAYS`] have passed since its last job, or else since its date.
     fn is_recent(&self, env: EnvId, id: &str, visit: &Visit, now: Time) -> bool {
         let last_job = self.visit_jobs(env, id).last();
@@ -179,7 +202,7 @@ impl State {
     }
 
     /// An id for a new visit. It fits into a label.
-    pub(super) fn new_visit_id(
+    pub(crate) fn new_visit_id(
         &self,
         env: EnvId,
         name: &str,
@@ -216,7 +239,7 @@ impl State {
     }
 
     pub(super) fn room_for_visit(&self) -> Result<(), CommandError> {
-        if self.visits.table.len() >= VISITS_MAX {
+        if self.visits.table.len() + self.past.sum(|past| past.visits) as usize >= VISITS_MAX {
             return Err(CommandError::TooMany {
                 field: "visit",
                 limit: VISITS_MAX as u64,

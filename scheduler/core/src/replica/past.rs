@@ -1,0 +1,201 @@
+//! Brings [past visits](crate::state::past) to the requests that need them, and retires visits. Start with
+//! [`Replica::looked_up`].
+//!
+//! A write must meet its visits in memory when it is applied. So it is queued only once a lookup of the current epoch has
+//! found nothing more. A retirement queues behind such writes, and holds back later ones until it is applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::reads::Read;
+use super::{ClientRequest, Origin, Output, Replica, overload};
+use crate::command::Command;
+use crate::limits::{EXPIRE_JOBS_MAX, PAST_ROUND_EVERY};
+use crate::state::past::{Found, Lookup};
+use crate::state::visits::VisitKey;
+use crate::types::{LookupId, RequestId, Time, TraceId};
+use crate::version::PAST_VISITS;
+
+/// What waits for a lookup.
+pub(super) enum Waiter {
+    Read(Read),
+    Write(Box<ClientRequest>),
+    /// The leader, for visits of which something has expired.
+    Expiry,
+}
+
+impl Waiter {
+    fn request_id(&self) -> Option<RequestId> {
+        match self {
+            Waiter::Read(read) => Some(read.request_id),
+            Waiter::Write(request) => Some(request.id),
+            Waiter::Expiry => None,
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Waiter::Write(request) => request.request.bytes(),
+            _ => 0,
+        }
+    }
+}
+
+/// A replica's unfinished work on past visits.
+#[derive(Default)]
+pub(super) struct PastWork {
+    /// Each with the epoch at which it was ordered.
+    lookups: BTreeMap<LookupId, (u64, Waiter)>,
+    last: LookupId,
+    /// The size of the writes among them.
+    bytes: usize,
+    /// The deferred writes whose recall is not applied yet.
+    recalling: BTreeSet<RequestId>,
+    /// The requests that need another lookup. Nothing is retired meanwhile, so they cannot starve.
+    repeating: BTreeSet<RequestId>,
+    is_retiring: bool,
+    /// True from the lookup of expired visits until their recall is applied.
+    is_expiring: bool,
+    /// True if deferred writes may go on now.
+    pub(super) has_moved: bool,
+    next_round: Time,
+    /// Where the round goes on to retire visits; `None`: it is through.
+    cursor: Option<VisitKey>,
+    /// True until a lookup of the round finds no expired visit.
+    wants_expiry: bool,
+    /// Retirement and expiry take turns.
+    is_turn_of_expiry: bool,
+}
+
+impl PastWork {
+    /// Notes that a retirement or a recall was applied, or that this server has lost the lead.
+    pub(super) fn moved(&mut self, origin: Origin) {
+        self.has_moved = true;
+        match origin {
+            Origin::Recall(Some(request_id)) => drop(self.recalling.remove(&request_id)),
+            Origin::Recall(None) => self.is_expiring = false,
+            _ => self.is_retiring = false,
+        }
+    }
+}
+
+impl Replica {
+    pub(super) fn look_up(&mut self, lookup: Lookup, waiter: Waiter, out: &mut Output) {
+        if waiter.bytes() > 0 && self.past.bytes > self.config.limits.propose_bytes_waiting {
+            return self.refuse(&waiter, out);
+        }
+        self.past.last.0 += 1;
+        self.past.bytes += waiter.bytes();
+        self.past
+            .lookups
+            .insert(self.past.last, (self.state.past.epoch(), waiter));
+        out.lookups.push((self.past.last, lookup));
+    }
+
+    fn refuse(&mut self, waiter: &Waiter, out: &mut Output) {
+        match waiter.request_id() {
+            Some(id) => self.answer(
+                id,
+                Err(overload(
+                    "too many past visits are being read",
+                    id,
+                    TraceId::default(),
+                )),
+                out,
+            ),
+            None => self.past.is_expiring = false,
+        }
+    }
+
+    /// Goes on with what has waited for a lookup. `None`: the store was too busy.
+    pub(super) fn looked_up(&mut self, id: LookupId, found: Option<Found>, out: &mut Output) {
+        let Some((epoch, waiter)) = self.past.lookups.remove(&id) else {
+            return;
+        };
+        self.past.bytes -= waiter.bytes();
+        let Some(mut found) = found else {
+            return self.refuse(&waiter, out);
+        };
+        if let Some(request_id) = waiter.request_id() {
+            self.past.repeating.remove(&request_id);
+            if self.requests.remaining(request_id, self.now.mono).is_none() {
+                return;
+            }
+        }
+        let is_current = epoch == self.state.past.epoch();
+        match waiter {
+            Waiter::Read(read) if is_current => {
+                let loan = self.state.lend(&mut found);
+                self.finish_read(read, &found, out);
+                self.state.end_loan(loan);
+            }
+            Waiter::Read(read) => {
+                self.past.repeating.insert(read.request_id);
+                self.begin_read(read, out);
+            }
+            Waiter::Write(request) => {
+                if is_current && self.is_ready() && !self.past.is_retiring {
+                    let Some(recall) = self.state.recall_command(found) else {
+                        return self.route(*request, out);
+                    };
+                    self.past.recalling.insert(request.id);
+                    self.propose_own(Origin::Recall(Some(request.id)), recall);
+                }
+                self.past.repeating.insert(request.id);
+                self.deferred.push(request);
+            }
+            Waiter::Expiry if is_current && self.is_ready() => match self.state.recall_command(found) {
+                Some(recall) => self.propose_own(Origin::Recall(None), recall),
+                None => (self.past.is_expiring, self.past.wants_expiry) = (false, false),
+            },
+            Waiter::Expiry => self.past.is_expiring = false,
+        }
+    }
+
+    /// True while a write must wait for a retirement or for its recall.
+    pub(super) fn waits_for_move(&self, request: &ClientRequest) -> bool {
+        let scans = || {
+            let env = self.state.environments.find(&request.by.environment)?;
+            self.state.scans_for(env, &request.request, self.clock_now())
+        };
+        self.past.recalling.contains(&request.id) || (self.past.is_retiring && scans().is_some())
+    }
+
+    /// Once a tick: the leader retires some visits, or looks for past ones that have expired.
+    pub(super) fn past_duty(&mut self, out: &mut Output) {
+        let (now, leads) = (self.clock_now(), self.is_ready());
+        let (state, past) = (&self.state, &mut self.past);
+        past.repeating
+            .retain(|id| self.requests.remaining(*id, self.now.mono).is_some());
+        if !leads
+            || !self.config.keeps
+            || state.version() < PAST_VISITS
+            || past.is_retiring
+            || past.is_expiring
+        {
+            return;
+        }
+        if now >= past.next_round {
+            (past.next_round, past.wants_expiry) = (Time(now.0 + PAST_ROUND_EVERY), true);
+            past.cursor.get_or_insert_default();
+        }
+        past.is_turn_of_expiry = past.wants_expiry && !past.is_turn_of_expiry;
+        if past.is_turn_of_expiry {
+            let is_full =
+                |command| matches!(command, Command::Expire { jobs, .. } if jobs.len() == EXPIRE_JOBS_MAX);
+            match state.expiry_lookup(now) {
+                None => past.wants_expiry = false,
+                // Recall no faster than jobs are deleted.
+                Some(_) if state.expire_command(now).is_some_and(is_full) => {}
+                Some(lookup) => {
+                    past.is_expiring = true;
+                    self.look_up(lookup, Waiter::Expiry, out);
+                }
+            }
+        } else if past.repeating.is_empty()
+            && let Some(retire) = state.retire_command(now, self.config.limits.retire_after, &mut past.cursor)
+        {
+            past.is_retiring = true;
+            self.propose_own(Origin::Retire, retire);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Lists of visits: all, a rep's or a store's, by id or by date. Start with [`listings`].
+
+use std::collections::BTreeSet;
+
+use jiff::civil::Date;
+
+use super::{Visit, VisitKey, Visits};
+use crate::state::State;
+use crate::state::work::past::{Kind, PastKey, Scan};
+use crate::types::EnvId;
+
+/// How many of a store's latest visits are looked at for the one before another.
+const SCANNED_MAX: usize = 64;
+
+/// A visit's key in each list. The key ends with the visit's *position*: its id, or `DATE/OPENED/ID`.
+pub(crate) fn listings((env, id): &VisitKey, visit: &Visit) -> [PastKey; 6] {
+    let dated = format!("{}/{:014x}/{id}", visit.date, visit.opened.0);
+    let lists = [
+        (Kind::Id, "", id),
+        (Kind::IdOfRep, &visit.rep, id),
+        (Kind::IdOfStore, &visit.store, id),
+        (Kind::Date, "", &dated),
+        (Kind::DateOfRep, &visit.rep, &dated),
+        (Kind::DateOfStore, &visit.store, &dated),
+    ];
+    lists.map(|(kind, whose, position)| kind.key(*env).text(whose).text(position))
+}
+
+impl Visits {
+    /// The index `lists`, as it follows from the records.
+    pub(super) fn list_index(&self) -> BTreeSet<PastKey> {
+        self.table
+            .iter()
+            .flat_map(|(key, visit)| listings(key, visit))
+            .collect()
+    }
+
+    /// The positions and ids that a scan of a list finds in memory. Lists by date are read backwards, and the others not.
+    pub(crate) fn listed(
+        &self,
+        Scan {
+            keys,
+            backwards,
+            limit,
+        }: Scan,
+    ) -> impl Iterator<Item = (&str, &str)> {
+        let mut all = self.lists.range(keys.start.min(keys.end.clone())..keys.end);
+        let next = move || {
+            if backwards {
+                let position = all.next_back()?.last_text();
+                Some((position, position.splitn(3, '/').nth(2)?))
+            } else {
+                all.next().map(|key| (key.last_text(), key.last_text()))
+            }
+        };
+        std::iter::from_fn(next).take(limit)
+    }
+}
+
+impl State {
+    /// The id of the last visit to the same store that came before this one, and has a stored report. Visits of one date
+    /// are in the order of their first jobs.
+    pub fn visit_before(&self, env: EnvId, id: &str) -> Option<&str> {
+        let order = |id: &str| Some((self.visit(env, id)?.date, self.visits.jobs(env, id).next()));
+        let (visit, own) = (self.visit(env, id)?, order(id));
+        let scans = scans_before(env, &visit.store, visit.date, SCANNED_MAX)?;
+        let latest = scans.into_iter().flat_map(|scan| self.visits.listed(scan));
+        latest
+            .map(|(_, other)| other)
+            .filter(|other| order(other) < own && self.visit_report(env, other).is_some())
+            .max_by_key(|other| order(other))
+    }
+}
+
+/// The visits to a store on this date, and the last few of earlier dates. `None` if the store is not known.
+pub(crate) fn scans_before(env: EnvId, store: &str, date: Date, few: usize) -> Option<[Scan; 2]> {
+    let list = Kind::DateOfStore.key(env).text(store);
+    let day = list.clone().text_from(&date.to_string());
+    (!store.is_empty()).then(|| {
+        [
+            Scan::last(SCANNED_MAX, day.clone().all()),
+            Scan::last(few, list..day),
+        ]
+    })
+}
