@@ -6,6 +6,7 @@ mod compare;
 mod displays;
 mod fixture;
 mod groups;
+mod neighbours;
 mod rough;
 #[cfg(test)]
 mod tests;
@@ -92,7 +93,7 @@ fn clear(shelf: &mut Shelf) {
 
 /// The pairs of photos that seem to overlap, the most certain first.
 fn alignments(views: &[View]) -> Vec<([usize; 2], Alignment)> {
-    let pairs = (0..views.len()).flat_map(|second| (0..second).map(move |first| [first, second]));
+    let pairs = neighbours::likely_pairs(views).into_iter();
     let found = pairs.filter_map(|pair| Some((pair, align(&views[pair[0]], &views[pair[1]])?)));
     let mut found: Vec<_> = found.collect();
     found.sort_by(|(_, a), (_, b)| b.certainty().total_cmp(&a.certainty()));

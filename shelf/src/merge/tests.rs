@@ -291,6 +291,21 @@ fn photos_between_two_others_show_best_how_those_lie() {
 }
 
 #[test]
+fn a_long_aisle_is_put_together_from_a_few_pairs_for_each_photo() {
+    // Each photo shows ten columns, of which the next shows three again. Many photos of one bay must not hide the next.
+    for (bays, copies) in [(200, 1), (3, 40)] {
+        let (mut rng, columns) = (SmallRng::seed_from_u64(1), bays * 7 + 3);
+        let rows = [(); 4].map(|()| String::from_iter((0..columns).map(|_| rng.random_range('A'..='z'))));
+        let of = |bay: usize| photo(&rows.each_ref().map(|row| &row[bay * 7..][..10]));
+        let mut shelves = Vec::from_iter((0..bays * copies).map(|number| of(number % bays)));
+        let views = super::View::all(&Vec::from_iter(shelves.iter().flatten()));
+        assert!(super::neighbours::likely_pairs(&views).len() < 10 * shelves.len());
+        merge(&mut shelves);
+        assert_eq!(count(&shelves), 4 * columns);
+    }
+}
+
+#[test]
 fn groups_without_an_end_in_sight_are_not_merged() {
     // The size of the overlap is unknown: the rows repeat one product, and only the first photo shows where `c` begins.
     let mut shelves = [

@@ -2,6 +2,8 @@
 //!
 //! A photo is judged by itself, as soon as it is read. That needs no report, and is done once for each photo.
 
+use std::collections::BTreeSet;
+
 use rebound_core::query::{GetResults, GetVisitPhotos, PhotoView, TaskState, VisitView};
 use rebound_core::state::uploads::Presence;
 use rebound_core::types::JobId;
@@ -36,7 +38,7 @@ pub(super) async fn of(
     }
     let (environment, visit) = (call.environment(), view.row.id.clone());
     let all = service.read_more(call, GetVisitPhotos { visit }).await?;
-    let mut photos = Vec::new();
+    let (replaced, mut photos) = (BTreeSet::from_iter(all.iter().filter_map(replaces)), Vec::new());
     for one in all
         .iter()
         .filter(|one| only.is_none_or(|id| id == one.photo.sent.id))
@@ -44,7 +46,7 @@ pub(super) async fn of(
         let (mut faults, mut error) = (Vec::new(), String::new());
         let state = match one.task {
             _ if one.photo.presence != Presence::Kept => State::Deleted,
-            _ if all.iter().any(|later| replaces(later, one)) => State::Replaced,
+            _ if replaced.contains(&one.photo.sent.id) => State::Replaced,
             None => State::Archived,
             Some(TaskState::Waiting) => State::Waiting,
             Some(TaskState::Assigned) => State::Reading,
@@ -84,11 +86,11 @@ pub(super) async fn of(
     Ok(photos)
 }
 
-/// True if `later` takes the place of `earlier`, or will when it is read.
-fn replaces(later: &PhotoView, earlier: &PhotoView) -> bool {
-    later.photo.sent.replaces == earlier.photo.sent.id
-        && later.photo.presence != Presence::Withdrawn
-        && !matches!(later.task, Some(TaskState::Failed | TaskState::Cancelled))
+/// The id of the photo whose place this one takes, or will when it is read.
+fn replaces(later: &PhotoView) -> Option<&String> {
+    let counts = later.photo.presence != Presence::Withdrawn
+        && !matches!(later.task, Some(TaskState::Failed | TaskState::Cancelled));
+    counts.then_some(&later.photo.sent.replaces)
 }
 
 /// A fault as reports spell it.
