@@ -130,7 +130,7 @@ pub enum Command {
     /// Sample photos: render, score, score-visits
     #[command(subcommand)]
     Photos(rebound_dev::photos::command::PhotosCommand),
-    /// Measure a cluster of real processes on this machine: throughput, latency, queue, history, failover, agents, reports
+    /// Measure a cluster of real processes on this machine: throughput, latency, queue, history, failover, agents, reports, visits
     Bench(DelegatedArgs),
     /// Inject faults into a cluster of real processes on this machine: power-cut, network, pause, disk-full, clock,
     /// overload, soak, upgrade

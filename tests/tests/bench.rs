@@ -171,6 +171,13 @@ fn history_compares_a_short_and_a_long_one() {
 }
 
 #[test]
+fn a_server_lists_months_of_past_visits() {
+    let figures = bench(&["visits", "--visits", "5", "--days", "100", "--photos", "2"]);
+    assert_eq!(number(&figures, "/visits"), 500.0);
+    assert!(number(&figures, "/rep_list_ms/p50") > 0.0, "{figures}");
+}
+
+#[test]
 fn killed_leaders_lose_nothing() {
     let figures = failover(&["--kills", "3"]);
     assert_eq!((&figures["kills"], &figures["leaders"]), (&3.into(), &3.into()));

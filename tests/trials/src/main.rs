@@ -31,7 +31,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure a cluster of real processes on this machine: throughput, latency, queue, history, failover, agents, reports
+    /// Measure a cluster of real processes on this machine: throughput, latency, queue, history, failover, agents, reports, visits
     #[command(subcommand)]
     Bench(commands::bench::BenchCommand),
     /// Inject faults into a cluster of real processes on this machine: power-cut, network, pause, disk-full, clock,

@@ -6,6 +6,7 @@ mod baseline;
 pub mod cluster;
 pub mod collect;
 mod command;
+mod customer;
 pub mod drill;
 pub mod failover;
 pub mod fill;
@@ -21,6 +22,7 @@ pub mod scrape;
 mod shelf_like;
 pub mod throughput;
 mod trace;
+pub mod visits;
 
 use std::time::Duration;
 

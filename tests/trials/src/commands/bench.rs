@@ -11,6 +11,7 @@ use crate::bench::latency::{self, LatencyArgs};
 use crate::bench::queue::{self, QueueArgs};
 use crate::bench::reports::{self, ReportsArgs};
 use crate::bench::throughput::{self, ThroughputArgs};
+use crate::bench::visits::{self, VisitsArgs};
 
 /// How fast a cluster of real processes is on this machine.
 #[derive(Debug, Subcommand)]
@@ -29,6 +30,8 @@ pub enum BenchCommand {
     Agents(AgentsArgs),
     /// Reports of shelf visits: one alone, and many that are due at the same moment
     Reports(ReportsArgs),
+    /// Months of shelf visits: a server's memory, its start, and a rep's and a store's list
+    Visits(VisitsArgs),
 }
 
 /// Runs one of the benchmarks.
@@ -41,5 +44,6 @@ pub async fn run(ctx: &mut Context, command: BenchCommand) -> Result<Exit, Failu
         BenchCommand::Failover(args) => failover::run(ctx, args).await,
         BenchCommand::Agents(args) => agents::run(ctx, args).await,
         BenchCommand::Reports(args) => reports::run(ctx, args).await,
+        BenchCommand::Visits(args) => visits::run(ctx, args).await,
     }
 }
