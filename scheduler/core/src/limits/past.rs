@@ -10,7 +10,7 @@ pub const PAST_ROUND_EVERY: u64 = 5 * SECOND;
 pub const RETIRE_LOOKS_MAX: usize = 256;
 /// Most visits that one entry retires or recalls.
 pub const MOVED_VISITS_MAX: usize = 32;
-/// An entry retires no further visit once it has this many jobs.
+/// In one tick, it looks at no further visit once those that have rested have this many jobs.
 pub const MOVED_JOBS_MAX: usize = 512;
 /// A visit whose rows take more bytes stays in memory until its jobs expire: its recall must fit into one entry.
 pub const PAST_VISIT_BYTES_MAX: usize = 512 * 1024;
@@ -18,3 +18,5 @@ pub const PAST_VISIT_BYTES_MAX: usize = 512 * 1024;
 pub const PAST_VISIT_ROWS_MAX: usize = 4_096;
 /// A lookup of at most this many entries does not wait behind larger ones.
 pub const LOOKUP_SMALL: usize = 100;
+/// Most larger ones that wait. Further lists are refused.
+pub const LARGE_LOOKUPS_MAX: usize = 256;

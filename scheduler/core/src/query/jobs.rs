@@ -233,7 +233,7 @@ impl JobView {
 
 /// What [`own_job`] needs.
 pub(super) fn job_lookup(cx: &Context<'_>, job: JobId) -> Option<Lookup> {
-    Take::Visits.of(cx.state.scan_job(cx.env_with_past()?, job))
+    Take::Jobs.of(cx.state.scan_job(cx.env_with_past()?, job))
 }
 
 /// The last `count` past jobs before `end` and one more, of the caller's own environment or of all.
@@ -264,7 +264,13 @@ pub(super) fn own_job<'a>(cx: &Context<'a>, id: JobId) -> Result<(EnvId, &'a Job
     let found = cx
         .env()
         .and_then(|env| Some((env, cx.state.jobs.get_in(env, id)?)));
-    found.ok_or(unknown(id))
+    let past = || {
+        cx.past
+            .jobs(cx.state)
+            .find(|one| one.1 == id)
+            .map(|(env, _, job)| (env, job))
+    };
+    found.or_else(past).ok_or(unknown(id))
 }
 
 pub(super) fn unknown(job: JobId) -> CommandError {

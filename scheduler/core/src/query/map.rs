@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::jobs::{jobs_lookup, with_past};
 use super::{Context, JobView, Overview, Query, machine_state};
+use crate::limits::LIST_SOON_MAX;
 use crate::reply::CommandError;
 use crate::state::fleet::decisions::Decision;
 use crate::state::past::Lookup;
@@ -248,7 +249,12 @@ impl SearchJobs {
             };
             has_state && (text.is_empty() || is_named())
         };
-        let mut found: Vec<_> = jobs.by_ref().take(JOBS_SEARCHED_MAX).filter(matches).collect();
+        let most = if cx.past.job_count() > LIST_SOON_MAX {
+            LIST_SOON_MAX
+        } else {
+            JOBS_SEARCHED_MAX
+        };
+        let mut found: Vec<_> = jobs.by_ref().take(most).filter(matches).collect();
         let order = |a: &(EnvId, JobId, &Job), b: &(EnvId, JobId, &Job)| {
             let (a, b) = if self.descending { (b, a) } else { (a, b) };
             (self.order)(a.2, b.2).then(a.1.cmp(&b.1))
@@ -274,7 +280,7 @@ impl Query for SearchJobs {
     type Output = JobsFound;
 
     fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
-        jobs_lookup(cx, self.own, JobId(u64::MAX), JOBS_SEARCHED_MAX).filter(|_| self.state != "live")
+        jobs_lookup(cx, self.own, JobId(u64::MAX), LIST_SOON_MAX).filter(|_| self.state != "live")
     }
 
     fn run(&self, cx: &Context<'_>) -> Result<JobsFound, CommandError> {

@@ -6,7 +6,7 @@ use super::jobs::{job_lookup, own_job};
 use super::{Context, Query, page_size};
 use crate::limits::RESULTS_PAGE_MAX;
 use crate::reply::CommandError;
-use crate::state::past::Lookup;
+use crate::state::past::{Lookup, Take};
 use crate::state::work::jobs::{Job, Phase, TaskEnd};
 use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
 
@@ -108,7 +108,7 @@ impl Query for GetTask {
     type Output = TaskView;
 
     fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
-        job_lookup(cx, self.job)
+        Take::Visits.of(cx.state.scan_job(cx.env_with_past()?, self.job))
     }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {

@@ -9,7 +9,7 @@ use crate::reply::CommandError;
 use crate::state::State;
 use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::documents::Document;
-use crate::state::work::visits::{CATALOGUE, REPORT, Visit, VisitRef, VisitState, scans_before};
+use crate::state::work::visits::{CATALOGUE, EARLIER_MAX, REPORT, Visit, VisitRef, VisitState, scans_before};
 use crate::types::{EntryId, EnvId, Time};
 use crate::version::{IDS, VISITS};
 
@@ -157,8 +157,9 @@ impl Query for GetVisitBefore {
 
     fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
         let env = cx.env_with_past()?;
-        // Each past visit has a report, so the last few are enough.
-        let others = scans_before(env, &self.store, self.date, 4).into_iter().flatten();
+        let others = scans_before(env, &self.store, self.date, EARLIER_MAX)
+            .into_iter()
+            .flatten();
         Take::Visits.of(others.chain(cx.state.scan_visit(env, &self.id)))
     }
 

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::reads::Read;
 use super::{ClientRequest, Origin, Output, Replica, overload};
 use crate::command::Command;
-use crate::limits::{EXPIRE_JOBS_MAX, PAST_ROUND_EVERY};
-use crate::state::past::{Found, Lookup};
+use crate::limits::{EXPIRE_JOBS_MAX, LARGE_LOOKUPS_MAX, PAST_ROUND_EVERY};
+use crate::state::past::{Found, Lookup, PastVisit};
 use crate::state::visits::VisitKey;
 use crate::types::{LookupId, RequestId, Time, TraceId};
 use crate::version::PAST_VISITS;
@@ -46,11 +46,13 @@ pub(super) struct PastWork {
     /// Each with the epoch at which it was ordered.
     lookups: BTreeMap<LookupId, (u64, Waiter)>,
     last: LookupId,
+    /// Those of them that are lists or searches.
+    large: BTreeSet<LookupId>,
     /// The size of the writes among them.
     bytes: usize,
-    /// The deferred writes whose recall is not applied yet.
-    recalling: BTreeSet<RequestId>,
-    /// The requests that need another lookup. Nothing is retired meanwhile, so they cannot starve.
+    /// The deferred writes whose recall is not applied yet, each with the first visit that it needs.
+    recalling: BTreeMap<RequestId, VisitKey>,
+    /// The requests that need another lookup. The leader moves nothing else meanwhile, so that they do not starve.
     repeating: BTreeSet<RequestId>,
     is_retiring: bool,
     /// True from the lookup of expired visits until their recall is applied.
@@ -71,7 +73,10 @@ impl PastWork {
     pub(super) fn moved(&mut self, origin: Origin) {
         self.has_moved = true;
         match origin {
-            Origin::Recall(Some(request_id)) => drop(self.recalling.remove(&request_id)),
+            Origin::Recall(Some(request_id)) => {
+                let recalled = self.recalling.remove(&request_id);
+                self.recalling.retain(|_, key| Some(&*key) != recalled.as_ref());
+            }
             Origin::Recall(None) => self.is_expiring = false,
             _ => self.is_retiring = false,
         }
@@ -80,10 +85,15 @@ impl PastWork {
 
 impl Replica {
     pub(super) fn look_up(&mut self, lookup: Lookup, waiter: Waiter, out: &mut Output) {
-        if waiter.bytes() > 0 && self.past.bytes > self.config.limits.propose_bytes_waiting {
+        if (waiter.bytes() > 0 && self.past.bytes > self.config.limits.propose_bytes_waiting)
+            || (lookup.is_large() && self.past.large.len() == LARGE_LOOKUPS_MAX)
+        {
             return self.refuse(&waiter, out);
         }
         self.past.last.0 += 1;
+        self.past
+            .large
+            .extend(lookup.is_large().then_some(self.past.last));
         self.past.bytes += waiter.bytes();
         self.past
             .lookups
@@ -111,6 +121,7 @@ impl Replica {
         let Some((epoch, waiter)) = self.past.lookups.remove(&id) else {
             return;
         };
+        self.past.large.remove(&id);
         self.past.bytes -= waiter.bytes();
         let Some(mut found) = found else {
             return self.refuse(&waiter, out);
@@ -134,11 +145,17 @@ impl Replica {
             }
             Waiter::Write(request) => {
                 if is_current && self.is_ready() && !self.past.is_retiring {
-                    let Some(recall) = self.state.recall_command(found) else {
+                    // Even a visit that another write has recalled meanwhile may lead to further ones.
+                    if found.visits.is_empty() {
                         return self.route(*request, out);
-                    };
-                    self.past.recalling.insert(request.id);
-                    self.propose_own(Origin::Recall(Some(request.id)), recall);
+                    }
+                    if self
+                        .proposals
+                        .is_busy(self.elapsed, self.config.limits.propose_bytes_waiting)
+                    {
+                        return self.refuse(&Waiter::Write(request), out);
+                    }
+                    self.recall_for(request.id, found);
                 }
                 self.past.repeating.insert(request.id);
                 self.deferred.push(request);
@@ -151,13 +168,28 @@ impl Replica {
         }
     }
 
+    /// Lets a write wait for a recall. Writes that need the same visit share one.
+    fn recall_for(&mut self, request_id: RequestId, found: Found) {
+        let first = found
+            .visits
+            .iter()
+            .map(PastVisit::key)
+            .find(|key| !self.state.is_in_memory(key));
+        if let Some((key, recall)) = first.cloned().zip(self.state.recall_command(found)) {
+            if !self.past.recalling.values().any(|other| *other == key) {
+                self.propose_own(Origin::Recall(Some(request_id)), recall);
+            }
+            self.past.recalling.insert(request_id, key);
+        }
+    }
+
     /// True while a write must wait for a retirement or for its recall.
     pub(super) fn waits_for_move(&self, request: &ClientRequest) -> bool {
         let scans = || {
             let env = self.state.environments.find(&request.by.environment)?;
             self.state.scans_for(env, &request.request, self.clock_now())
         };
-        self.past.recalling.contains(&request.id) || (self.past.is_retiring && scans().is_some())
+        self.past.recalling.contains_key(&request.id) || (self.past.is_retiring && scans().is_some())
     }
 
     /// Once a tick: the leader retires some visits, or looks for past ones that have expired.
@@ -166,12 +198,8 @@ impl Replica {
         let (state, past) = (&self.state, &mut self.past);
         past.repeating
             .retain(|id| self.requests.remaining(*id, self.now.mono).is_some());
-        if !leads
-            || !self.config.keeps
-            || state.version() < PAST_VISITS
-            || past.is_retiring
-            || past.is_expiring
-        {
+        let is_busy = past.is_retiring || past.is_expiring || past.has_moved || !past.repeating.is_empty();
+        if !leads || is_busy || !self.config.keeps || state.version() < PAST_VISITS {
             return;
         }
         if now >= past.next_round {
@@ -191,8 +219,8 @@ impl Replica {
                     self.look_up(lookup, Waiter::Expiry, out);
                 }
             }
-        } else if past.repeating.is_empty()
-            && let Some(retire) = state.retire_command(now, self.config.limits.retire_after, &mut past.cursor)
+        } else if let Some(retire) =
+            state.retire_command(now, self.config.limits.retire_after, &mut past.cursor)
         {
             past.is_retiring = true;
             self.propose_own(Origin::Retire, retire);

@@ -18,6 +18,12 @@ pub(super) struct VisitWatch {
 }
 
 impl VisitWatch {
+    /// A past visit changes only after its recall.
+    fn may_be_past(&self, state: &State) -> bool {
+        let env = state.environments.find(&self.environment);
+        env.is_some_and(|env| state.past.of(env).is_some() && state.visit(env, &self.query.id).is_none())
+    }
+
     pub(super) fn must_wait(&self, state: &State) -> bool {
         let env = state.environments.find(&self.environment);
         env.is_some_and(|env| self.query.must_wait(state, env))
@@ -60,7 +66,10 @@ impl VisitWatches {
                 _ => None,
             })
         };
-        if matches!(reply, Ok(Reply::Expired { .. })) || written().any(|name| name == CATALOGUE) {
+        if matches!(reply, Ok(Reply::Expired { .. })) {
+            return self.take(|watch| !watch.must_wait(state) && !watch.may_be_past(state));
+        }
+        if written().any(|name| name == CATALOGUE) {
             return self.take(|watch| !watch.must_wait(state));
         }
         let of_jobs = events

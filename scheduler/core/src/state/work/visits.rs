@@ -36,7 +36,7 @@ mod naming;
 mod tests;
 
 pub use lifecycle::{OpenVisit, Summary, VisitCommand};
-pub(crate) use listing::{listings, scans_before};
+pub(crate) use listing::{EARLIER_MAX, listings, scans_before};
 pub(super) use naming::LISTED_MAX;
 pub use naming::VisitRef;
 

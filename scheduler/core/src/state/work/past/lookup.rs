@@ -142,6 +142,11 @@ impl Found {
         past.map(|((env, _), one)| (*env, one.id, &one.job))
     }
 
+    /// How many jobs were found.
+    pub(crate) fn job_count(&self) -> usize {
+        self.jobs.len()
+    }
+
     /// How many suspects one of these jobs has.
     pub(crate) fn suspects(&self, job: JobId) -> Option<usize> {
         let (_, job) = self.jobs.get(&job)?;
@@ -168,11 +173,13 @@ impl Lookup {
 
     /// True for lists and searches, which should not hold up the lookups of single visits.
     pub fn is_large(&self) -> bool {
-        self.scans
-            .iter()
-            .map(|scan| scan.limit)
-            .fold(0, usize::saturating_add)
-            > LOOKUP_SMALL
+        self.take != Take::Visits
+            && self
+                .scans
+                .iter()
+                .map(|scan| scan.limit)
+                .fold(0, usize::saturating_add)
+                > LOOKUP_SMALL
     }
 
     /// Reads the disk. An error means that a record is damaged.

@@ -19,10 +19,11 @@ impl State {
                 break;
             }
             let reported = self.visit_report(key.0, &key.1).map(|(_, report)| report.at);
-            if reported.is_some_and(|at| visit.archived || at.0.saturating_add(rest) <= now.0)
-                && let Some(past) = self.as_past(key, now)
-            {
-                jobs += past.work.jobs.len();
+            if !reported.is_some_and(|at| visit.archived || at.0.saturating_add(rest) <= now.0) {
+                continue;
+            }
+            jobs += self.visits.jobs(key.0, &key.1).count();
+            if let Some(past) = self.as_past(key, now) {
                 let due = self.expiry_scans([key.0], soon);
                 if !past
                     .expiries()

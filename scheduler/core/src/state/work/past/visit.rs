@@ -161,6 +161,7 @@ impl State {
         // `apply` must find a repeated key or receipt in memory.
         let mut files = photos.iter().filter_map(|one| one.sent.file);
         let waits = self.visits.is_due(key)
+            || report.sent == Some(Sent::NotYet)
             || files.any(|file| now.0 < file.id.at.0.saturating_add(UPLOAD_ADD_WITHIN))
             || self.visits.jobs(env, id).any(|job| self.keys.has(env, job))
             || !self.visit_state(env, id, visit).is_finished()

@@ -11,6 +11,8 @@ use crate::types::EnvId;
 
 /// How many of a store's latest visits are looked at for the one before another.
 const SCANNED_MAX: usize = 64;
+/// How many of those from earlier dates count. They must have a report, as each past visit has.
+pub(crate) const EARLIER_MAX: usize = 4;
 
 /// A visit's key in each list. The key ends with the visit's *position*: its id, or `DATE/OPENED/ID`.
 pub(crate) fn listings((env, id): &VisitKey, visit: &Visit) -> [PastKey; 6] {
@@ -63,11 +65,12 @@ impl State {
     pub fn visit_before(&self, env: EnvId, id: &str) -> Option<&str> {
         let order = |id: &str| Some((self.visit(env, id)?.date, self.visits.jobs(env, id).next()));
         let (visit, own) = (self.visit(env, id)?, order(id));
-        let scans = scans_before(env, &visit.store, visit.date, SCANNED_MAX)?;
-        let latest = scans.into_iter().flat_map(|scan| self.visits.listed(scan));
-        latest
-            .map(|(_, other)| other)
-            .filter(|other| order(other) < own && self.visit_report(env, other).is_some())
+        let [same_day, earlier] = scans_before(env, &visit.store, visit.date, SCANNED_MAX)?.map(|scan| {
+            let others = self.visits.listed(scan).map(|(_, other)| other);
+            others.filter(|other| order(other) < own && self.visit_report(env, other).is_some())
+        });
+        same_day
+            .chain(earlier.take(EARLIER_MAX))
             .max_by_key(|other| order(other))
     }
 }
