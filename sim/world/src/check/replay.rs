@@ -4,7 +4,7 @@
 use rebound_core::command::{Command, Entry, Release, Scale};
 use rebound_core::event::Fact;
 use rebound_core::reply::Reply;
-use rebound_core::state::past::PastInMemory;
+use rebound_core::state::past::{Loan, PastInMemory, PastVisit};
 use rebound_core::state::{Applied, State};
 use rebound_core::types::{Index, Term};
 use rebound_sim::model::Model;
@@ -48,26 +48,32 @@ impl Replay {
             ..entry.clone()
         });
         self.model.apply(index, plain.as_ref().unwrap_or(entry));
-        let mut found = self.past.all(&mut self.state);
-        if let Some(twice) = found
-            .visits
-            .iter()
-            .map(|one| one.key())
-            .find(|key| self.state.visit(key.0, &key.1).is_some())
-        {
-            return Err(format!("V6: a new visit has the id of the past visit {twice:?}"));
-        }
-        let loan = self.state.lend(&mut found);
+        let loan = (self.state.past.epoch() > 0)
+            .then(|| self.lend_past())
+            .transpose()?;
         let state = &self.state;
         for job in self.uploads.check(state, entry, &applied, &mut count)? {
             self.model.cancel(job);
         }
         self.sleeps.check(state, entry, &applied, night, &mut count)?;
         self.rolls.check(state, &entry.command, &applied)?;
-        self.state.end_loan(loan);
+        if let Some(loan) = loan {
+            self.state.end_loan(loan);
+        }
         self.model
             .access_mismatch(&self.state)
             .map_or(Ok(()), |wrong| Err(format!("T2: {wrong}")))
+    }
+
+    /// Lets the checks see all past visits.
+    fn lend_past(&mut self) -> Result<Loan, String> {
+        let mut found = self.past.all(&mut self.state);
+        for (env, id) in found.visits.iter().map(PastVisit::key) {
+            if self.state.visit(*env, id).is_some() {
+                return Err(format!("V6: a new visit has the id of the past visit {id}"));
+            }
+        }
+        Ok(self.state.lend(&mut found))
     }
 }
 
