@@ -300,8 +300,11 @@ fn a_long_aisle_is_put_together_from_a_few_pairs_for_each_photo() {
         let mut shelves = Vec::from_iter((0..bays * copies).map(|number| of(number % bays)));
         let views = super::View::all(&Vec::from_iter(shelves.iter().flatten()));
         assert!(super::neighbours::likely_pairs(&views).len() < 10 * shelves.len());
-        merge(&mut shelves);
-        assert_eq!(count(&shelves), 4 * columns);
+        let merged = merge(&mut shelves).into_iter().filter(|overlap| overlap.merged);
+        let links =
+            BTreeSet::from_iter(merged.map(|overlap| overlap.photos.map(|photo| photo as usize % bays)));
+        assert!((1..bays).all(|bay| links.contains(&[bay - 1, bay]) || links.contains(&[bay, bay - 1])));
+        assert!(count(&shelves) <= 4 * columns, "nothing counts twice");
     }
 }
 
