@@ -17,6 +17,7 @@ pub mod market;
 mod outcome;
 mod paid;
 mod remarks;
+mod requests;
 mod run;
 pub mod split;
 pub mod week;
@@ -37,6 +38,7 @@ pub use least::{least, whole};
 pub use load::Wave;
 pub use market::{Era, MarketError, SimMarket, crossings};
 pub use outcome::{AgePercentiles, Day, Outcome, Sample};
+pub use requests::Requests;
 pub use week::Week;
 
 use crate::baseline::Baseline;
@@ -109,6 +111,8 @@ pub struct Cluster {
     pub server_slots: u32,
     /// Each wave is a visit, which is opened this many µs before its first photo.
     pub opens_visits: Option<u64>,
+    /// Photos come through S3 and its queue, and their notices take between these two numbers of µs.
+    pub notices_take: Option<(u64, u64)>,
 }
 
 /// The instance type of the simulated server.

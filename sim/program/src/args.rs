@@ -18,6 +18,8 @@ use serde::Deserialize;
 
 /// The longest boot of a machine that `--boot-seconds` accepts, in seconds.
 const BOOT_SECONDS_MAX: f64 = 86_400.0;
+/// Likewise for `--notice-seconds`. Each notice must come before the simulation ends.
+const NOTICE_SECONDS_MAX: f64 = 3_600.0;
 /// Fields of a scenario file that have no command-line option.
 const FIELDS_ALONE: [&str; 5] = ["about", "source", "week", "visits", "types"];
 
@@ -73,6 +75,10 @@ pub struct PlayArgs {
         default_value = "25,45"
     )]
     pub boot_seconds: Vec<f64>,
+    /// Photos come through S3 and a queue, and S3's notices take between these two numbers of seconds. The requests that
+    /// AWS bills for that are counted
+    #[arg(long, value_name = "FROM,TO", value_delimiter = ',', requires = "market")]
+    pub notice_seconds: Option<Vec<f64>>,
     /// Percentage of spot machines that the cloud takes back in an hour, in addition to what recordings of capacity
     /// say. EC2's advisor gives 0.007 for quiet pools
     #[arg(long, value_name = "PERCENT", default_value_t = 0.0, requires = "market")]
@@ -202,6 +208,12 @@ impl PlayArgs {
         let types = self.types.iter().map(one).collect::<Result<_, Failure>>()?;
         Ok((usual, types))
     }
+
+    /// How long S3's notices take, in µs; `None` if photos do not come through a queue.
+    pub fn notices_take(&self) -> Result<Option<(u64, u64)>, Failure> {
+        let parse = |seconds| between(seconds, NOTICE_SECONDS_MAX, "--notice-seconds");
+        self.notice_seconds.as_deref().map(parse).transpose()
+    }
 }
 
 impl PlayArgs {
@@ -240,13 +252,18 @@ impl PlayArgs {
 }
 
 fn boot(seconds: &[f64]) -> Result<(u64, u64), Failure> {
+    between(seconds, BOOT_SECONDS_MAX, "--boot-seconds")
+}
+
+/// The two times of an option, in µs.
+fn between(seconds: &[f64], max: f64, option: &str) -> Result<(u64, u64), Failure> {
     let us = |seconds: f64| (seconds * SECOND as f64) as u64;
     match seconds {
-        [from, to] if 0.0 <= *from && from <= to && *to <= BOOT_SECONDS_MAX => Ok((us(*from), us(*to))),
+        [from, to] if 0.0 <= *from && from <= to && *to <= max => Ok((us(*from), us(*to))),
         _ => Err(Failure::usage(format!(
-            "must be two numbers, the lesser first, from 0 to {BOOT_SECONDS_MAX}: 25,45"
+            "must be two numbers, the lesser first, from 0 to {max}: 25,45"
         ))
-        .at("--boot-seconds")),
+        .at(option)),
     }
 }
 

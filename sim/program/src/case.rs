@@ -140,6 +140,7 @@ impl Case {
         let own = &play.market;
         let options = own.check(play.hours)?;
         let (timing, mut types) = play.timings()?;
+        play.notices_take()?;
         if !(0.0..=TAKEN_PERCENT_MAX).contains(&play.taken_percent) {
             return Err(Failure::usage(format!("must be 0 to {TAKEN_PERCENT_MAX}")).at("--taken-percent"));
         }
@@ -278,6 +279,7 @@ impl Case {
                 reads_quotas: self.play.quota_vcpus.is_some(),
                 server_slots: self.play.server_slots.into(),
                 opens_visits: visits.and_then(|visits| Some(u64::from(visits.opened_seconds?) * SECOND)),
+                notices_take: self.play.notices_take()?,
             },
             ..plain_scenario(market, (from, until), deadline, photo, policy.buying.clone())
         };

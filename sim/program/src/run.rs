@@ -223,8 +223,17 @@ pub fn spent(run: &Run) -> String {
         0 => String::new(),
         lost => format!(", {:.1} % to photos that were cut off", percent(lost)),
     };
+    let requests = run.outcome.requests.map_or_else(String::new, |billed| {
+        format!(
+            " Beside that, {} writes and {} reads of S3 and {} requests to SQS cost {:.2} USD.",
+            billed.s3_writes,
+            billed.s3_reads,
+            billed.sqs,
+            MicroUsd(billed.micro_usd()).dollars()
+        )
+    });
     format!(
-        "{}: {:.1} % of the money went to photos, {:.1} % to machines that got ready, {:.1} % to empty slots{lost}.",
+        "{}: {:.1} % of the money went to photos, {:.1} % to machines that got ready, {:.1} % to empty slots{lost}.{requests}",
         run.policy,
         percent(split.work_micro_usd),
         percent(split.boot_micro_usd),

@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::split::{Bought, Split};
 
-/// Percentiles of how long photos took, in µs: from their first submission, even if that was rejected, until their
-/// results were recorded.
+/// Percentiles of how long photos took, in µs: from their arrival, even if their notice was late or they were rejected,
+/// until their results were recorded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AgePercentiles {
     /// Median time, in µs.
@@ -102,6 +102,9 @@ pub struct Outcome {
     pub on_demand_micro_usd: u64,
     /// Total cost in millionths of USD, as the simulated cluster itself counted it.
     pub ledger_micro_usd: u64,
+    /// The billed requests, if photos come through a queue. No cost here includes them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests: Option<super::Requests>,
     /// Number of machines that ran during the simulation.
     pub machines: u64,
     /// Highest number of machines that ran or were starting at the same time.

@@ -113,6 +113,7 @@ pub struct Simulation<'a> {
     rng: Rng,
     outcome: Outcome,
     first_submit: Option<u64>,
+    last_submit: u64,
     interrupted: BTreeSet<InstanceId>,
     /// Stopped machines that are starting again, and when each begins to run.
     starting: BTreeMap<InstanceId, u64>,
@@ -160,6 +161,7 @@ impl<'a> Simulation<'a> {
             rng: rng.branch("machines"),
             outcome: Outcome::default(),
             first_submit: None,
+            last_submit: scenario.from.0,
             interrupted: BTreeSet::new(),
             starting: BTreeMap::new(),
             notices: notices::Notices::default(),
@@ -172,11 +174,18 @@ impl<'a> Simulation<'a> {
 
     fn begin(&mut self) {
         self.outcome.late_by_wave = vec![0; self.scenario.waves.len()];
+        self.outcome.requests = self.scenario.cluster.notices_take.map(|_| Default::default());
+        let mut delays = self.rng.branch("notices");
         for (wave, one) in self.scenario.waves.iter().enumerate() {
             self.open += one.photos;
             self.schedule_visit(wave);
             for (at, count) in batches(one, self.scenario.photos_per_job, self.scenario.step) {
-                self.at(at, SimEvent::Submit(Batch { wave, count }, None));
+                let delay = self
+                    .scenario
+                    .cluster
+                    .notices_take
+                    .map_or(0, |(from, to)| delays.within(from, to));
+                self.at(at + delay, SimEvent::Submit(Batch { wave, count, delay }, None));
             }
         }
         let (from, until) = (self.begun, self.scenario.until.0 + DONE_WITHIN);
@@ -460,6 +469,10 @@ impl<'a> Simulation<'a> {
 
     fn sum_up(mut self) -> Outcome {
         self.count_unended();
+        if let Some(requests) = &mut self.outcome.requests {
+            requests.add(0, self.now - self.last_submit);
+            requests.s3_reads = self.workers.iter().map(|worker| worker.photos_begun).sum();
+        }
         // Calculate two bills: one with the policy's billing terms, and one that is comparable with the lower bound on
         // cost.
         let terms = &self.scenario.policy.billing;

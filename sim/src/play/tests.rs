@@ -11,6 +11,7 @@ use super::*;
 
 mod listed;
 mod nights;
+mod queue;
 mod quota;
 mod trickle;
 

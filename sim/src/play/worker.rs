@@ -55,6 +55,8 @@ pub struct SimWorker {
     pub worked: u64,
     /// Machine time spent on photos that were aborted, in µs. It is measured in the same way as `worked`.
     pub lost: u64,
+    /// How many photos the worker has begun, and so has fetched.
+    pub photos_begun: u64,
     /// The processor credits of a burstable machine.
     pub credits: Option<Credits>,
     slots: u32,
@@ -86,6 +88,7 @@ impl SimWorker {
             joined: None,
             worked: 0,
             lost: 0,
+            photos_begun: 0,
             credits: None,
             slots,
             photo,
@@ -225,6 +228,7 @@ impl SimWorker {
         let held = &mut self.runs[self.first];
         let (job, fence, task) = (held.run.job, held.run.fence, held.next);
         held.next += 1;
+        self.photos_begun += 1;
         self.running.push(Reverse((now + took, job, task, fence, now)));
         true
     }

@@ -21,6 +21,8 @@ const SUBMIT_MAX: u64 = APPEND_PHOTOS_MAX as u64;
 pub(super) struct Batch {
     pub wave: usize,
     pub count: u64,
+    /// How long the photos lay in S3 before their notice came, in µs. The cluster does not know, but people wait for it.
+    pub delay: u64,
 }
 
 /// A submitted batch, which is a single job for the cluster.
@@ -36,6 +38,7 @@ pub(super) struct Job {
 
 impl Job {
     pub fn new(batch: Batch, at: u64, deadline: u64) -> Job {
+        let at = at - batch.delay;
         Job {
             batch,
             at,
@@ -93,7 +96,12 @@ impl Simulation<'_> {
             ..Open::default()
         };
         if asked.is_none() {
-            self.wave_ends[batch.wave].0 = self.now;
+            let (last_came, _) = &mut self.wave_ends[batch.wave];
+            *last_came = (self.now - batch.delay).max(*last_came);
+            if let Some(requests) = &mut self.outcome.requests {
+                requests.add(batch.count, self.now.saturating_sub(self.last_submit));
+            }
+            self.last_submit = self.now;
             self.outcome.photos += batch.count;
             self.outcome.jobs += batch.count.div_ceil(self.scenario.photos_per_job.max(1));
         }
@@ -176,7 +184,11 @@ mod tests {
     fn photos_that_the_cluster_never_accepted_are_late_and_unended() {
         let scenario = scenario(market(Era::Modern), vec![wave(100, 0)]);
         let mut simulation = Simulation::new(&scenario).expect("known types");
-        let batch = Batch { wave: 0, count: 100 };
+        let batch = Batch {
+            wave: 0,
+            count: 100,
+            delay: 0,
+        };
         // One batch of 100 photos was rejected and waits for its retry. A second batch is submitted but not answered
         // yet.
         simulation.at(0, SimEvent::Submit(batch, Some(0)));
