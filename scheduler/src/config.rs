@@ -363,5 +363,10 @@ impl Config {
     }
 }
 
+/// The outcome of a check that has failed: the field, and how to fix it.
+fn fault(field: &str, why: &str) -> Result<(), (String, String)> {
+    Err((field.to_owned(), why.to_owned()))
+}
+
 #[cfg(test)]
 mod tests;

@@ -4,5 +4,6 @@ pub mod authn;
 pub mod conn_limits;
 pub mod grpc;
 pub mod http;
+pub mod middleware;
 pub mod queues;
 pub mod web;

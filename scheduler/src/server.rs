@@ -226,12 +226,7 @@ impl Server {
         }
         if let Some(to) = &config.cloudwatch {
             // Alarms need a name that is known before the cluster begins, and that outlasts a restore.
-            let cluster = config
-                .cloud
-                .machines_of
-                .as_deref()
-                .unwrap_or(roster.cluster())
-                .to_owned();
+            let cluster = config.cloud.cluster_tag(roster.cluster());
             tokio::spawn(cloudwatch::export(to.clone(), cluster, handle.clone(), backups));
         }
 

@@ -10,7 +10,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::codec::fleet::cap_name;
 use rebound_core::plan::{Capped, Uncapped};
-use rebound_core::types::{MicroUsd, ReplicaId};
+use rebound_core::types::{MicroUsd, ReplicaId, micros};
 use rebound_service::backend::NodeStatus;
 use rebound_sqs::reader::Counter;
 
@@ -176,10 +176,8 @@ pub(crate) fn handled(time: Duration, cpu: Duration, inputs: usize) {
     static LONGEST_US: AtomicU64 = AtomicU64::new(0);
     static MOST_US: AtomicU64 = AtomicU64::new(0);
     kept!(Histogram, histogram!("rebound_handle_seconds")).record(time.as_secs_f64());
-    let grew = |max: &AtomicU64, time: Duration| {
-        let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        max.fetch_max(us, Ordering::Relaxed) < us
-    };
+    let grew =
+        |max: &AtomicU64, time: Duration| max.fetch_max(micros(time), Ordering::Relaxed) < micros(time);
     if grew(&LONGEST_US, time) {
         gauge!("rebound_handle_seconds_max").set(time.as_secs_f64());
     }

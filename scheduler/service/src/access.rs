@@ -8,7 +8,7 @@ use rebound_core::limits::SECRET_LASTS_MAX;
 use rebound_core::query::GetAudit;
 use rebound_core::state::access::{Purpose, Subject, secret_id};
 use rebound_core::version::REVOCATION;
-use rebound_core::write::{AuditFor, SecretAdd, UserRevoke, UserSet};
+use rebound_core::write::{AuditFor, SecretAdd, UserRevoke};
 use rebound_proto::v1;
 use rebound_tls::{Authority, EC2, Role, Who, fingerprint};
 
@@ -27,6 +27,7 @@ mod people;
 
 use holders::{holders, revoke_token, revoke_worker};
 use links::{create_link, lasts, share_report, sign_in};
+use people::user_set;
 
 /// How long a login code, a joining token or an added server's invitation is valid by default, in µs.
 const SECRET_LASTS: u64 = 3_600_000_000;
@@ -143,15 +144,7 @@ async fn set_user(
     let before = service.managed(call, timeout_us).await?.holders;
     let reply = holders::effects_of_setting(&before, &environment, &name, role);
     service
-        .write_access(
-            call,
-            timeout_us,
-            UserSet {
-                environment,
-                name,
-                role,
-            },
-        )
+        .write_access(call, timeout_us, user_set(&environment, &name, role))
         .await?;
     let purpose = if token {
         Purpose::Bearer(user)
@@ -183,11 +176,7 @@ async fn revoke_user(
     if (name.as_str(), environment.as_str()) == FIRST_ADMIN {
         // The first admin got a certificate before the cluster had a log, so the state may not know this user. Only
         // known users can be revoked, so create the user first.
-        let set = UserSet {
-            environment: environment.clone(),
-            name: name.clone(),
-            role: core_role(Role::Admin),
-        };
+        let set = user_set(&environment, &name, core_role(Role::Admin));
         service.write(call, timeout_us, set).await?;
     }
     service

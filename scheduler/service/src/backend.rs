@@ -36,7 +36,7 @@ pub use kept::{AuditPage, KeptRecords, Load, LoadError, PhotoList, ResultsPage, 
 pub use node::{Backup, Consistency, Loader, Node, NodeError, NodeStatus, Origin, ReportWork};
 pub use rolling::Rolling;
 pub use samples::{MapBackend, SampleLog};
-pub use users::{PlayedClock, Users};
+pub use users::{PlayedClock, Users, role_of};
 
 /// Name and environment of the first admin, who gets a certificate before the cluster has a log.
 pub const FIRST_ADMIN: (&str, &str) = ("root", "default");

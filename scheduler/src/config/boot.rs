@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Config, PlaceConfig, TlsMode, parse_bucket};
+use super::{Config, PlaceConfig, TlsMode, fault, parse_bucket};
 
 /// Longest name of a restore, in bytes.
 const RESTORE_NAME_BYTES_MAX: usize = 64;
@@ -68,7 +68,6 @@ impl RestoreConfig {
 
 /// Returns the first fault of `[boot]`, and of the settings that it depends on.
 pub(super) fn check(config: &Config) -> Result<(), (String, String)> {
-    let fault = |field: &str, why: &str| Err((field.to_owned(), why.to_owned()));
     let Some(boot) = &config.boot else {
         return Ok(());
     };

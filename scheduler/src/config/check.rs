@@ -6,7 +6,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 pub use rebound_core::limits::MEMBERS_MAX;
 use rebound_core::limits::{NAME_BYTES_MAX, TASKS_PER_JOB_MAX};
 
-use super::{Config, ListenConfig};
+use super::{Config, fault};
 
 /// Smallest value of `log.keep`: with fewer entries, a follower that lags only briefly would already need a snapshot.
 pub const LOG_KEEP_MIN: u64 = 16;
@@ -18,7 +18,6 @@ const SNAPSHOT_BYTES_MAX: u64 = 1 << 50;
 impl Config {
     /// Returns the configuration's first fault: the field, and how to fix it.
     pub(super) fn check(&self) -> Result<(), (String, String)> {
-        let fault = |field: &str, message: &str| Err((field.to_owned(), message.to_owned()));
         let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         // The cluster id is the name, a hyphen and 8 hex digits, and must fit into `NAME_BYTES_MAX`.
         if self.cluster.is_empty()
@@ -64,8 +63,7 @@ impl Config {
     fn check_members(&self) -> Result<(), (String, String)> {
         let members = &self.members;
         if self.server == 0 {
-            let message = "must not be 0; give each server its own number from 1".to_owned();
-            return Err(("server".to_owned(), message));
+            return fault("server", "must not be 0; give each server its own number from 1");
         }
         if members.is_empty() {
             return Ok(());
@@ -75,7 +73,7 @@ impl Config {
                 "names {} servers; must be 1 to {MEMBERS_MAX}, 3 or 5 to survive a loss",
                 members.len()
             );
-            return Err(("members".to_owned(), message));
+            return fault("members", &message);
         }
         let (mut ids, mut addresses) = (BTreeSet::new(), BTreeSet::new());
         for (at, member) in members.iter().enumerate() {
@@ -104,40 +102,31 @@ impl Config {
                 "{} is not in the member list; add it there, or correct it",
                 self.server
             );
-            return Err(("server".to_owned(), message));
+            return fault("server", &message);
         }
         Ok(())
     }
 
     fn check_listen(&self) -> Result<(), (String, String)> {
-        let ListenConfig {
-            client,
-            peer,
-            http,
-            web,
-        } = &self.listen;
+        let twice = |field: &str, address: &str| {
+            fault(field, &format!("{address} is given twice; name another port"))
+        };
         let mut addresses = BTreeSet::new();
         for (field, address) in [
-            ("listen.client", client),
-            ("listen.peer", peer),
-            ("listen.http", http),
+            ("listen.client", &self.listen.client),
+            ("listen.peer", &self.listen.peer),
+            ("listen.http", &self.listen.http),
         ] {
             self.tls
                 .check_listen(address)
                 .map_err(|message| (field.to_owned(), message))?;
             if !addresses.insert(address) {
-                return Err((
-                    field.to_owned(),
-                    format!("{address} is given twice; name another port"),
-                ));
+                return twice(field, address);
             }
         }
         // The web listener trusts no address, so it may listen anywhere in every TLS mode.
-        match web {
-            Some(web) if addresses.contains(web) => Err((
-                "listen.web".to_owned(),
-                format!("{web} is given twice; name another port"),
-            )),
+        match &self.listen.web {
+            Some(web) if addresses.contains(web) => twice("listen.web", web),
             _ => Ok(()),
         }
     }

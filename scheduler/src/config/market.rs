@@ -7,7 +7,7 @@ use rebound_ec2::region::{self, Region};
 use rebound_pricer::transfer::Nat;
 use serde::{Deserialize, Serialize};
 
-use super::loopback;
+use super::{fault, loopback};
 
 /// Default interval between requests for spot prices, in ms.
 const PRICES_EVERY_MS: u64 = 60_000;
@@ -119,6 +119,11 @@ impl CloudConfig {
         self.address.parse().ok()
     }
 
+    /// The id with which the machines of the cluster `own` are tagged.
+    pub fn cluster_tag(&self, own: &str) -> String {
+        self.machines_of.as_deref().unwrap_or(own).to_owned()
+    }
+
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         let fault = |field: &str, why: &str| Err((format!("cloud.{field}"), why.to_owned()));
         let listens = self.socket().is_some() && loopback(&self.address).is_ok();
@@ -142,24 +147,13 @@ impl CloudConfig {
                 "must be a cluster's id, such as \"shelves-1a2b3c4d\"",
             );
         }
+        let only_ec2 = "is for EC2 alone: write driver = \"ec2\", or remove it";
         match self.driver {
             Driver::Ec2 => region::check(&self.region)
                 .map_err(|(at, field, why)| (format!("cloud.region[{at}].{field}"), why))?,
-            _ if self.machines_of.is_some() => {
-                return fault(
-                    "machines_of",
-                    "is for EC2 alone: write driver = \"ec2\", or remove it",
-                );
-            }
-            _ if self.identity.is_some() => {
-                return fault(
-                    "identity",
-                    "is for EC2 alone: write driver = \"ec2\", or remove it",
-                );
-            }
-            _ if !self.region.is_empty() => {
-                return fault("region", "is for EC2 alone: write driver = \"ec2\", or remove it");
-            }
+            _ if self.machines_of.is_some() => return fault("machines_of", only_ec2),
+            _ if self.identity.is_some() => return fault("identity", only_ec2),
+            _ if !self.region.is_empty() => return fault("region", only_ec2),
             _ => {}
         }
         if !(10..=3_600_000).contains(&self.prices_every_ms) {
@@ -172,25 +166,19 @@ impl CloudConfig {
 impl MarketConfig {
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         if self.files.len().max(self.pools.len()) > FILES_MAX {
-            Err((
-                "market.files".to_owned(),
-                format!("must be at most {FILES_MAX}, and so must market.pools"),
-            ))
-        } else {
-            Ok(())
+            let why = format!("must be at most {FILES_MAX}, and so must market.pools");
+            return fault("market.files", &why);
         }
+        Ok(())
     }
 }
 
 impl ClockConfig {
     pub(super) fn check(&self) -> Result<(), (String, String)> {
-        if (1..=CLOCK_RATE_MAX).contains(&self.rate) {
-            Ok(())
-        } else {
-            Err((
-                "clock.rate".to_owned(),
-                format!("must be 1 to {CLOCK_RATE_MAX}; leave [clock] out for the real time"),
-            ))
+        if !(1..=CLOCK_RATE_MAX).contains(&self.rate) {
+            let why = format!("must be 1 to {CLOCK_RATE_MAX}; leave [clock] out for the real time");
+            return fault("clock.rate", &why);
         }
+        Ok(())
     }
 }

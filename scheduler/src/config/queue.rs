@@ -12,6 +12,8 @@ use rebound_intake::batcher::Rules;
 use rebound_intake::names::Pattern;
 use serde::{Deserialize, Serialize};
 
+use super::fault;
+
 /// Maximum number of SQS queues of one cluster.
 const QUEUES_MAX: usize = 32;
 /// Default for [`QueueConfig::idle_s`], in seconds.
@@ -97,84 +99,72 @@ impl QueueConfig {
         }
     }
 
-    fn fault(&self) -> Option<(&'static str, String)> {
+    fn check(&self) -> Result<(), (String, String)> {
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://127.0.0.1:");
         if !is_url(&self.url) {
             let why =
                 "write the queue's URL, such as \"https://sqs.eu-west-1.amazonaws.com/123456789012/photos\"";
-            return Some(("url", why.to_owned()));
+            return fault("url", why);
         }
         if !self.dead.is_empty() && (!is_url(&self.dead) || self.dead == self.url) {
-            return Some((
-                "dead",
-                "write the URL of another queue, or leave it out".to_owned(),
-            ));
+            return fault("dead", "write the URL of another queue, or leave it out");
         }
         // A reader holds one message of each open visit, and a FIFO queue would hold back all that follow it.
         for (field, url) in [("url", &self.url), ("dead", &self.dead)] {
             if url.trim_end_matches('/').ends_with(".fifo") {
-                return Some((
-                    field,
-                    "FIFO queues cannot be used; make a standard queue".to_owned(),
-                ));
+                return fault(field, "FIFO queues cannot be used; make a standard queue");
             }
         }
         if !is_region(&self.region) {
-            return Some(("region", "write a region as \"eu-west-1\"".to_owned()));
+            return fault("region", "write a region as \"eu-west-1\"");
         }
         if !(1..=IDLE_S_MAX).contains(&self.idle_s) {
-            return Some(("idle_s", format!("must be 1 to {IDLE_S_MAX}")));
+            return fault("idle_s", &format!("must be 1 to {IDLE_S_MAX}"));
         }
         if self.deadline_s > DEADLINE_MAX / SECOND {
-            return Some(("deadline_s", format!("must be 0 to {}", DEADLINE_MAX / SECOND)));
+            return fault("deadline_s", &format!("must be 0 to {}", DEADLINE_MAX / SECOND));
         }
         if self.marker.contains(['/', '.']) {
             let why = "write the name of an object without folder and number, such as \"complete\"";
-            return Some(("marker", why.to_owned()));
+            return fault("marker", why);
         }
         if !self.folders.is_empty()
             && let Err(why) = self.folders.parse::<Pattern>()
         {
-            return Some(("folders", why));
+            return fault("folders", &why);
         }
         if self.address.is_some_and(|address| !address.ip().is_loopback()) {
-            return Some((
-                "address",
-                "must be on this machine, such as \"127.0.0.1:5000\"".to_owned(),
-            ));
+            return fault("address", "must be on this machine, such as \"127.0.0.1:5000\"");
         }
-        self.refused()
+        self.check_jobs()
     }
 
     /// Validates the queue's job settings as the cluster would, so that a mistake shows at start instead of at every
     /// photo.
-    fn refused(&self) -> Option<(&'static str, String)> {
+    fn check_jobs(&self) -> Result<(), (String, String)> {
         if let Err(wrong) = validate::caller(&self.caller()) {
-            return Some(("environment", wrong.to_string()));
+            return fault("environment", &wrong.to_string());
         }
-        let Rules {
-            priority,
-            deadline,
-            spec,
-            ..
-        } = self.rules();
+        let rules = self.rules();
         let job = Open {
             key: Vec::new(),
             name: String::new(),
             labels: Vec::new(),
-            priority,
-            deadline,
-            spec,
+            priority: rules.priority,
+            deadline: rules.deadline,
+            spec: rules.spec,
             photos: Photos::default(),
             close: false,
             photo: None,
         };
-        let wrong = validate::open(&job, Time(0), false).err()?;
+        let Err(wrong) = validate::open(&job, Time(0), false) else {
+            return Ok(());
+        };
         let field = match wrong.field() {
             "spec.priority" => "priority",
             _ => "recogniser",
         };
-        Some((field, wrong.to_string()))
+        fault(field, &wrong.to_string())
     }
 }
 
@@ -183,7 +173,7 @@ pub(super) fn check(queues: &[QueueConfig]) -> Result<(), (String, String)> {
         return Err(("queue".to_owned(), format!("must be at most {QUEUES_MAX}")));
     }
     for (at, queue) in queues.iter().enumerate() {
-        if let Some((field, why)) = queue.fault() {
+        if let Err((field, why)) = queue.check() {
             return Err((format!("queue[{at}].{field}"), why));
         }
         if queues[..at].iter().any(|other| other.url == queue.url) {

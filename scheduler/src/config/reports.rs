@@ -3,6 +3,7 @@
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
+use super::fault;
 use super::files::parse_bucket;
 
 /// For how many days head office's facts are kept by default: three years.
@@ -45,10 +46,7 @@ impl ReportsConfig {
 
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         if !(1..=FACTS_DAYS_MAX).contains(&self.facts_days()) {
-            return Err((
-                "reports.facts_days".to_owned(),
-                format!("must be 1 to {FACTS_DAYS_MAX}"),
-            ));
+            return fault("reports.facts_days", &format!("must be 1 to {FACTS_DAYS_MAX}"));
         }
         for (at, text) in self.webhooks.iter().enumerate() {
             let url = Url::parse(text).ok();
@@ -67,7 +65,7 @@ impl ReportsConfig {
         match &self.copy_to {
             Some(uri) if parse_bucket(uri).is_none() => {
                 let message = "write a place in S3 that ends with /, such as \"s3://shelf-results/reports/\"";
-                Err(("reports.copy_to".to_owned(), message.to_owned()))
+                fault("reports.copy_to", message)
             }
             _ => Ok(()),
         }

@@ -8,7 +8,7 @@ use rebound_core::types::MicroUsd;
 use rebound_service::backend::{DailySettings, Recipient};
 use serde::{Deserialize, Serialize};
 
-use super::Config;
+use super::{Config, fault};
 
 /// When something outside the cluster, such as a scheduled action of Auto Scaling, starts and ends all servers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -40,10 +40,7 @@ impl SleepConfig {
 
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         if !(0.0..1e6).contains(&self.usd_an_hour) {
-            return Err((
-                "sleep.usd_an_hour".to_owned(),
-                "write dollars, 0 or more".to_owned(),
-            ));
+            return fault("sleep.usd_an_hour", "write dollars, 0 or more");
         }
         self.hours()
             .check()

@@ -6,7 +6,6 @@
 //! are still accepted, but only the streams of agents are served on them. A connection counts as a client's until an
 //! agent speaks on it.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -18,6 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::Stream;
 use futures_util::stream::unfold;
+use http::Request;
 use hyper::body::{Frame, SizeHint};
 use rebound_service::ApiError;
 use rebound_tls::{Live, Proof, Protocol, Stream as Secured, accept};
@@ -26,10 +26,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::{Body as HttpBody, BoxFuture, Service, http};
-use tonic::server::NamedService;
+use tonic::codegen::Body as HttpBody;
 use tonic::transport::server::Connected;
 
+use crate::doors::middleware::{Answer, Middleware, Wrapped};
 use crate::drivers::status::to_status;
 use crate::telemetry;
 
@@ -213,11 +213,8 @@ impl ConnLimits {
     }
 
     /// Applies the limits to a service for clients.
-    pub fn guard<S>(&self, service: S) -> Guarded<S> {
-        Guarded {
-            limits: self.clone(),
-            service,
-        }
+    pub fn guard<S>(&self, service: S) -> Wrapped<ConnLimits, S> {
+        Wrapped(self.clone(), service)
     }
 }
 
@@ -341,38 +338,14 @@ impl<S: AsyncWrite + Unpin, I: Unpin> AsyncWrite for Connection<S, I> {
     }
 }
 
-/// A service for clients whose connections and requests are limited; see [`ConnLimits::guard`].
-#[derive(Clone)]
-pub struct Guarded<S> {
-    limits: ConnLimits,
-    service: S,
-}
-
-impl<S: NamedService> NamedService for Guarded<S> {
-    const NAME: &'static str = S::NAME;
-}
-
-impl<S> Service<http::Request<Body>> for Guarded<S>
-where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<http::Response<Body>, Infallible>;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.service.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+impl Middleware for ConnLimits {
+    fn handle(&self, request: Request<Body>, next: impl FnOnce(Request<Body>) -> Answer) -> Answer {
         let handle = request.extensions().get::<ConnHandle>();
         if handle.is_some_and(ConnHandle::is_crowded) {
             let refusal = to_status(ApiError::overloaded(CROWDED));
             return Box::pin(async move { Ok(refusal.into_http()) });
         }
-        let coming = |body| Body::new(LimitedBody::new(&self.limits, body));
-        Box::pin(self.service.call(request.map(coming)))
+        next(request.map(|body| Body::new(LimitedBody::new(self, body))))
     }
 }
 

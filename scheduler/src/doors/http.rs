@@ -88,11 +88,7 @@ pub async fn serve(listener: TcpListener, pages: Pages, mut stop: watch::Receive
 
 async fn answer(request: &Request<Incoming>, pages: &Pages, remote: &Remote) -> Response<Full<Bytes>> {
     if request.method() != Method::GET {
-        return text(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "text/plain",
-            "only GET\n".to_owned(),
-        );
+        return refusal(StatusCode::METHOD_NOT_ALLOWED, "only GET");
     }
     match request.uri().path() {
         "/metrics" => match may_see(pages, remote, request.headers()) {
@@ -100,14 +96,10 @@ async fn answer(request: &Request<Incoming>, pages: &Pages, remote: &Remote) -> 
                 publish_expiry(&pages.credentials);
                 metrics(&pages.handle, &pages.disk).await
             }
-            Err(why) => text(StatusCode::UNAUTHORIZED, "text/plain", format!("{why}\n")),
+            Err(why) => refusal(StatusCode::UNAUTHORIZED, &why),
         },
         "/healthz" => health(&pages.handle.status()),
-        _ => text(
-            StatusCode::NOT_FOUND,
-            "text/plain",
-            "try /metrics or /healthz\n".to_owned(),
-        ),
+        _ => refusal(StatusCode::NOT_FOUND, "try /metrics or /healthz"),
     }
 }
 
@@ -167,11 +159,7 @@ async fn metrics(handle: &Handle, disk: &Weak<Disk>) -> Response<Full<Bytes>> {
             "text/plain; version=0.0.4",
             figures + gauges.as_deref().unwrap_or(""),
         ),
-        None => text(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "text/plain",
-            "no recorder\n".to_owned(),
-        ),
+        None => refusal(StatusCode::SERVICE_UNAVAILABLE, "no recorder"),
     }
 }
 
@@ -201,4 +189,8 @@ fn text(code: StatusCode, kind: &'static str, body: String) -> Response<Full<Byt
         .headers_mut()
         .insert(header::CONTENT_TYPE, header::HeaderValue::from_static(kind));
     response
+}
+
+fn refusal(code: StatusCode, why: &str) -> Response<Full<Bytes>> {
+    text(code, "text/plain", format!("{why}\n"))
 }

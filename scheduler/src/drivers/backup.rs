@@ -82,10 +82,7 @@ impl BackupWriter {
     /// `keys`; without keys, it is not encrypted.
     pub fn create(path: &Path, keys: &[String]) -> Result<BackupWriter, BackupError> {
         use std::os::unix::fs::OpenOptionsExt as _;
-        let failed = |why| BackupError::Io {
-            file: path.to_owned(),
-            why,
-        };
+        let failed = |why| io_error(path, why);
         let file = OpenOptions::new()
             .write(true)
             .create_new(true)
@@ -96,10 +93,7 @@ impl BackupWriter {
 
     /// Like [`BackupWriter::create`], into an open file or pipe. Only messages use `path`.
     pub fn to(file: File, path: &Path, keys: &[String]) -> Result<BackupWriter, BackupError> {
-        let failed = |why| BackupError::Io {
-            file: path.to_owned(),
-            why,
-        };
+        let failed = |why| io_error(path, why);
         BackupWriter::begin(Sink::new(file, keys).map_err(failed)?, path)
     }
 
@@ -153,12 +147,7 @@ impl BackupWriter {
 
     /// Syncs the backup file; returns the backup's description and its length in bytes, before encryption.
     pub fn finish(self) -> Result<(SnapshotMeta, u64), BackupError> {
-        let path = self.path.clone();
-        let failed = |why| BackupError::Io {
-            file: path.clone(),
-            why,
-        };
-        self.file.finish().map_err(failed)?;
+        self.file.finish().map_err(|why| io_error(&self.path, why))?;
         match self.about {
             Some(about) if self.verifier.is_whole() => Ok((about, self.bytes)),
             _ => Err(BackupError::Cut {
@@ -170,10 +159,9 @@ impl BackupWriter {
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
         self.bytes += bytes.len() as u64;
-        self.file.write_all(bytes).map_err(|why| BackupError::Io {
-            file: self.path.clone(),
-            why,
-        })
+        self.file
+            .write_all(bytes)
+            .map_err(|why| io_error(&self.path, why))
     }
 }
 
@@ -190,10 +178,7 @@ pub struct BackupReader {
 impl BackupReader {
     /// Opens a backup file and reads its head. `key` is a file with the private key for an encrypted backup.
     pub fn open(path: &Path, key: Option<&Path>) -> Result<BackupReader, BackupError> {
-        let failed = |why| BackupError::Io {
-            file: path.to_owned(),
-            why,
-        };
+        let failed = |why| io_error(path, why);
         let is_stdin = path == Path::new(STANDARD_STREAM);
         let mut file: Box<dyn Read> = if is_stdin {
             Box::new(io::stdin())
@@ -316,10 +301,7 @@ impl BackupReader {
                 Ok(true)
             }
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
-            Err(why) => Err(BackupError::Io {
-                file: self.path.clone(),
-                why,
-            }),
+            Err(why) => Err(io_error(&self.path, why)),
         }
     }
 
@@ -407,4 +389,9 @@ impl Contents {
         }));
         differences
     }
+}
+
+fn io_error(file: &Path, why: io::Error) -> BackupError {
+    let file = file.to_owned();
+    BackupError::Io { file, why }
 }

@@ -73,3 +73,11 @@ impl Cloud for NoCloud {
         Err(NO_CLOUD.to_owned())
     }
 }
+
+/// Why a driver got no answer.
+enum CallError {
+    /// The request was never sent.
+    Unsent(String),
+    /// The request may have been carried out, so the outcome is unknown.
+    Unknown(String),
+}

@@ -256,21 +256,24 @@ fn of_this_server(config: &Config, own: Option<&Certificate>) -> Result<(), Stri
 
 /// Makes a new key, signs a certificate for it, and writes both into a folder.
 fn issue(authority: &Authority, name: &Name, folder: &Path) -> Result<(), SetupError> {
+    let mut credentials = signed_by(authority, name)?;
+    if let Ok(old) = Credentials::load(folder)
+        && !old.authorities.is_empty()
+    {
+        credentials.authorities = old.authorities;
+    }
+    Ok(credentials.save(folder)?)
+}
+
+/// A new key with its certificate. The credentials trust only this authority.
+pub(crate) fn signed_by(authority: &Authority, name: &Name) -> Result<Credentials, SignError> {
     let request = Request::create()?;
     let signed = authority.sign(&request.der, name, 0, SystemTime::now(), SERVER_CERTIFICATE_LASTS)?;
-    let trusted = Credentials::load(folder)
-        .map(|old| old.authorities)
-        .unwrap_or_default();
-    let credentials = Credentials {
-        authorities: if trusted.is_empty() {
-            vec![authority.certificate().clone()]
-        } else {
-            trusted
-        },
+    Ok(Credentials {
+        authorities: vec![authority.certificate().clone()],
         chain: vec![signed, authority.certificate().clone()],
         key: Some(request.key()),
-    };
-    Ok(credentials.save(folder)?)
+    })
 }
 
 /// Loads the authority again, because its files may have changed. If there is one, renews the certificates of this

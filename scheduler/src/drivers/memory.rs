@@ -26,3 +26,8 @@ fn mib(text: &str, key: &str) -> Option<u64> {
     let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
     Some(kib / 1_024)
 }
+
+/// All resident memory of this process in MiB, with the files that it has mapped.
+pub fn resident_mib() -> Option<u64> {
+    mib(&std::fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
+}

@@ -115,10 +115,7 @@ impl Receivers for ReportReceivers {
         };
         let key = format!("{prefix}{}/{path}", self.cluster);
         let put = self.buckets.put_once(bucket, &key, json).await;
-        put.map(drop).map_err(|detail| SendError {
-            detail,
-            ..SendError::from("the bucket did not take the copy".to_owned())
-        })
+        put.map(drop).map_err(not_taken)
     }
 
     async fn replace(&self, path: &str, content: &[u8]) -> Result<(), SendError> {
@@ -126,13 +123,8 @@ impl Receivers for ReportReceivers {
             return Ok(());
         };
         let key = format!("{prefix}{}/{path}", self.cluster);
-        self.buckets
-            .replace(bucket, &key, content)
-            .await
-            .map_err(|detail| SendError {
-                detail,
-                ..SendError::from("the bucket did not take the copy".to_owned())
-            })
+        let put = self.buckets.replace(bucket, &key, content).await;
+        put.map_err(not_taken)
     }
 
     fn daily(&self) -> Option<&DailySettings> {
@@ -178,6 +170,13 @@ impl Receivers for ReportReceivers {
             is_gone: status == StatusCode::GONE,
             retry_after: wait.unwrap_or_default(),
         })
+    }
+}
+
+fn not_taken(detail: String) -> SendError {
+    SendError {
+        detail,
+        ..SendError::from("the bucket did not take the copy".to_owned())
     }
 }
 

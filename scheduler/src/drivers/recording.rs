@@ -17,6 +17,8 @@ use rebound_core::leader::recording::{FORMAT, Record};
 use rebound_core::plan::MarketView;
 use rebound_core::records::table;
 
+use super::files::absent;
+
 mod recorder;
 
 pub use recorder::Recorder;
@@ -181,12 +183,8 @@ impl Iterator for Entries {
 ///
 /// When the folder cannot be read. A missing folder counts as empty.
 pub fn files(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
-    let entries = match std::fs::read_dir(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
     let mut all = Vec::new();
-    for entry in entries {
+    for entry in absent(std::fs::read_dir(folder))?.into_iter().flatten() {
         let entry = entry?;
         let path = entry.path();
         if path.extension().is_some_and(|ending| ending == ENDING) {

@@ -18,6 +18,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::config::{Config, StoreConfig};
 use crate::drivers::backup::{BackupError, BackupReader};
+use crate::drivers::files::absent;
 use crate::drivers::store::identity::Identity;
 use crate::drivers::store::staging::StagedSnapshot;
 use crate::drivers::store::{Store, StoreError, failed};
@@ -249,8 +250,7 @@ impl RestoreTarget {
             dir.with_file_name(name)
         };
         let (staging, lock) = (named(".restoring"), named(".restoring.lock"));
-        let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let parent = parent.unwrap_or(Path::new("."));
+        let parent = parent(&dir);
         fs::create_dir_all(parent).map_err(|error| failed(parent, error))?;
         let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
         if device(&dir).is_some_and(|own| Some(own) != device(parent)) {
@@ -290,15 +290,18 @@ impl RestoreTarget {
     fn commit(&self) -> std::io::Result<()> {
         // The rename replaces an empty directory, if there is one.
         fs::rename(&self.staging, &self.dir)?;
-        let parent = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-        fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+        fs::File::open(parent(&self.dir))?.sync_all()
     }
 }
 
 /// Removes the directory that a failed or interrupted restore left behind.
 pub(super) fn remove(dir: &Path) -> Result<(), StoreError> {
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(failed(dir, error)),
-        _ => Ok(()),
-    }
+    absent(fs::remove_dir_all(dir)).map_err(|error| failed(dir, error))?;
+    Ok(())
+}
+
+/// The folder that holds `dir`, also if `dir` is a bare name.
+pub(crate) fn parent(dir: &Path) -> &Path {
+    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
 }

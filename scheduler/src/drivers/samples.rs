@@ -15,6 +15,7 @@ use rebound_core::types::{ReplicaId, Time};
 use rebound_service::backend::{MapBackend, SampleLog};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::files::absent;
 use super::peers::Peers;
 
 /// The folder of the logs in the data directory.
@@ -145,13 +146,8 @@ impl Log {
             if later < self.keep && bytes <= LOG_BYTES_MAX {
                 break;
             }
-            match self
-                .segments
-                .pop_front()
-                .map(|oldest| fs::remove_file(oldest.path))
-            {
-                Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
+            if let Some(oldest) = self.segments.pop_front() {
+                absent(fs::remove_file(oldest.path))?;
             }
         }
         Ok(())

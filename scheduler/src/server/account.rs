@@ -34,7 +34,7 @@ impl ThisAccount {
     pub fn new(config: Arc<Config>, cloud: Arc<dyn Cloud>, cluster: &str) -> ThisAccount {
         ThisAccount {
             buckets: Buckets::new(config.cloud.home(), Access::or_local(config.cloud.socket())),
-            tag: config.cloud.machines_of.as_deref().unwrap_or(cluster).to_owned(),
+            tag: config.cloud.cluster_tag(cluster),
             config,
             cloud,
         }

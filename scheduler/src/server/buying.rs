@@ -23,7 +23,7 @@ pub(super) fn cloud(config: &Config, cluster: &str) -> Result<Arc<dyn Cloud>, St
         (Driver::Local, Some(address)) => Arc::new(Local::new(address)),
         (Driver::Ec2, local) => {
             let setup = Setup {
-                cluster: config.cloud.machines_of.as_deref().unwrap_or(cluster).to_owned(),
+                cluster: config.cloud.cluster_tag(cluster),
                 regions: config.cloud.region.clone(),
                 address: local,
                 version: VERSION.to_owned(),

@@ -2,7 +2,7 @@
 //! decisions are in [`rebound_ec2::roll`]. Each round reads the committed state anew, so only times are kept here.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rebound_alarms::Alarms;
@@ -113,7 +113,7 @@ impl Roller {
         while let Ok(has_changed) = leader.has_changed() {
             if has_changed {
                 memory = Memory::default();
-                self.notes.lock().unwrap_or_else(PoisonError::into_inner).clear();
+                self.notes().clear();
                 self.alarms.retain(|_| false);
                 telemetry::roll_faults(0);
             }
@@ -221,11 +221,7 @@ impl Roller {
                     self.commit(generation).await?;
                 }
                 if matches!(step, Step::GoBack | Step::End(RollOutcome::Failed))
-                    && let Some(fault) = self
-                        .notes
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .get("roll")
+                    && let Some(fault) = self.notes().get("roll")
                 {
                     why = format!("{why} ({fault})");
                 }
@@ -370,7 +366,7 @@ impl Roller {
     }
 
     fn note(&self, topic: &'static str, text: Option<String>) {
-        let mut notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut notes = self.notes();
         notes.remove(topic);
         notes.extend(text.map(|text| (topic, text)));
         telemetry::roll_faults(notes.keys().filter(|topic| **topic != "waiting").count());
@@ -385,6 +381,10 @@ impl Roller {
             }
         }
         self.note(topic, done.err());
+    }
+
+    fn notes(&self) -> MutexGuard<'_, BTreeMap<&'static str, String>> {
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -423,7 +423,6 @@ impl Rolling for Roller {
     }
 
     fn waiting(&self) -> String {
-        let notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner);
-        notes.values().cloned().collect::<Vec<_>>().join("; ")
+        self.notes().values().cloned().collect::<Vec<_>>().join("; ")
     }
 }

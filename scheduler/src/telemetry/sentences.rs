@@ -3,8 +3,9 @@
 use rebound_core::codec::ledger::{describe_fact, describe_pool};
 use rebound_core::event::{Cause, Event, Fact};
 use rebound_core::state::Closing;
-use rebound_core::state::access::{Purpose, Role};
+use rebound_core::state::access::Purpose;
 use rebound_core::types::ReplicaId;
+use rebound_service::backend::role_of;
 
 /// What happened, in words. The job, if there is one, is a field of the log line.
 pub(super) fn sentence(event: &Event) -> String {
@@ -122,7 +123,7 @@ pub(super) fn sentence(event: &Event) -> String {
         }
         Fact::Upgraded { from, to } => format!("the cluster moved from version {from} to {to}"),
 
-        Fact::UserSet { user, role } => format!("{user} has the role {}", role_name(*role)),
+        Fact::UserSet { user, role } => format!("{user} has the role {}", role_of(*role).name()),
         Fact::UserRevoked { user } => format!("{user} was revoked"),
         Fact::SecretAdded { purpose } => match purpose {
             Purpose::Login(user) => format!("an invitation was made for {user}"),
@@ -172,17 +173,6 @@ pub(super) fn kind(fact: &Fact) -> Option<&'static str> {
         Fact::Requeued { .. } => "requeued",
         _ => return None,
     })
-}
-
-fn role_name(role: Role) -> &'static str {
-    match role {
-        Role::Reader => "reader",
-        Role::Submitter => "submitter",
-        Role::Operator => "operator",
-        Role::Admin => "admin",
-        Role::Rep => "rep",
-        Role::Monitor => "monitor",
-    }
 }
 
 fn describe_cause(cause: Cause) -> &'static str {

@@ -8,11 +8,11 @@ use rebound_core::command::Sent;
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
 use rebound_core::write::DocumentSent;
-use rebound_service::backend::{Host, Node, NodeError, Receivers, SendError};
-use rebound_service::daily::{DAILY, Daily};
-use rebound_service::documents::DocumentStore;
+use rebound_service::Service;
+use rebound_service::backend::{NodeError, SendError};
+use rebound_service::daily::DAILY;
 use rebound_service::pauses::pauses;
-use rebound_service::webhooks::{Message, Webhooks};
+use rebound_service::webhooks::Message;
 
 use crate::revisions::unpack;
 
@@ -48,22 +48,17 @@ enum Attempt {
 /// The deliveries of all environments. Clones share all state.
 #[derive(Clone)]
 pub struct Deliveries {
-    pub documents: DocumentStore,
-    pub webhooks: Webhooks,
-    pub receivers: Arc<dyn Receivers>,
-    pub node: Arc<dyn Node>,
-    pub host: Arc<dyn Host>,
-    pub daily: Daily,
+    pub scheduler: Arc<Service>,
     pub lanes: Lanes,
 }
 
 impl Deliveries {
     /// True if the environment's reports must be sent. They wait for a damaged webhook until it is set again.
     pub async fn has_receiver(&self, environment: &str) -> Result<bool, NodeError> {
-        if self.receivers.has_bucket() {
+        if self.scheduler.receivers.has_bucket() {
             return Ok(true);
         }
-        match self.webhooks.get(environment).await {
+        match self.scheduler.webhooks.get(environment).await {
             Err(NodeError::Unreadable(_)) => Ok(true),
             webhook => Ok(webhook?.is_some()),
         }
@@ -73,7 +68,7 @@ impl Deliveries {
     /// the next leader starts over, so a receiver may get a revision twice, always with the same content.
     pub async fn deliver(&self, environment: String, name: String, revision: u64) {
         let sent = if let Some(about) = name.strip_prefix(DAILY) {
-            self.daily.send(about, revision).await
+            self.scheduler.daily.send(about, revision).await
         } else if let Some(visit) = name.strip_prefix(REPORT) {
             let delivery = Delivery {
                 environment: &environment,
@@ -91,14 +86,14 @@ impl Deliveries {
         } else {
             return;
         };
-        for pause in pauses(self.host.random()) {
+        for pause in pauses(self.scheduler.host.random()) {
             let outcome = DocumentSent {
                 environment: environment.clone(),
                 name: name.clone(),
                 revision,
                 sent,
             };
-            match self.documents.write(&environment, outcome).await {
+            match self.scheduler.documents.write(&environment, outcome).await {
                 Ok(()) | Err(NodeError::Refused(RequestError::NotLeader { .. })) => return,
                 Err(why) => {
                     tracing::warn!(environment, name, revision, %why, "a delivery is not recorded yet")
@@ -117,7 +112,7 @@ impl Deliveries {
         } = delivery;
         let (lane, receiver) = (self.lanes.get(environment, to), to.as_str());
         let began = tokio::time::Instant::now();
-        for pause in pauses(self.host.random()) {
+        for pause in pauses(self.scheduler.host.random()) {
             let permit = lane.admit().await;
             match self.attempt(to, delivery).await {
                 Ok(Attempt::Needless) => return Sent::Delivered,
@@ -128,7 +123,7 @@ impl Deliveries {
                     return Sent::Delivered;
                 }
                 Ok(Attempt::Failed { error, is_last }) => {
-                    let is_news = lane.failed(&error, self.host.wall_us());
+                    let is_news = lane.failed(&error, self.scheduler.host.wall_us());
                     // A webhook's answer may quote its URL, which often is a password.
                     let why = match to {
                         Receiver::Webhook => error.why,
@@ -160,25 +155,24 @@ impl Deliveries {
             revision,
         } = delivery;
         let webhook = match to {
-            Receiver::Bucket if self.receivers.has_bucket() => None,
+            Receiver::Bucket if self.scheduler.receivers.has_bucket() => None,
             Receiver::Bucket => return Ok(Attempt::Needless),
-            Receiver::Webhook => match self.webhooks.get(environment).await? {
+            Receiver::Webhook => match self.scheduler.webhooks.get(environment).await? {
                 None => return Ok(Attempt::Needless),
                 webhook => webhook,
             },
         };
         let name = format!("{REPORT}{visit}");
-        let Some(found) = self.documents.open(environment, &name, revision).await? else {
+        let documents = &self.scheduler.documents;
+        let Some(found) = documents.open(environment, &name, revision).await? else {
             return Ok(Attempt::Needless);
         };
-        let json = self
-            .documents
-            .intact(environment, &name, revision, unpack(&found.content));
+        let json = documents.intact(environment, &name, revision, unpack(&found.content));
         let sent = match (json, webhook) {
             (Err(why), _) => Err(SendError::from(why.to_string())),
             (Ok(json), None) => {
                 let path = format!("reports/{environment}/{visit}/{revision}.json");
-                self.receivers.copy(&path, &json).await
+                self.scheduler.receivers.copy(&path, &json).await
             }
             (Ok(json), Some(webhook)) => {
                 let message = Message {
@@ -188,11 +182,14 @@ impl Deliveries {
                     revision,
                     report: Some(&json),
                 };
-                self.webhooks.send(environment, webhook, &message).await?
+                self.scheduler
+                    .webhooks
+                    .send(environment, webhook, &message)
+                    .await?
             }
         };
         // The cluster's clock counts: a wall clock that is set forward would give reports up early.
-        let now = self.node.status().status.now;
+        let now = self.scheduler.node.status().status.now;
         let age = Duration::from_micros(now.0.saturating_sub(found.document.at.0));
         let is_last = age > GIVE_UP_AFTER;
         Ok(sent.map_or_else(|error| Attempt::Failed { error, is_last }, |()| Attempt::Accepted))

@@ -46,12 +46,7 @@ impl ShelfService {
         let revisions = Revisions::new(documents, &threads);
         let pictures = Pictures::new(documents, &catalogues);
         let deliveries = Deliveries {
-            documents: documents.clone(),
-            webhooks: scheduler.webhooks.clone(),
-            receivers: scheduler.receivers.clone(),
-            node: scheduler.node.clone(),
-            host: scheduler.host.clone(),
-            daily: scheduler.daily.clone(),
+            scheduler: scheduler.clone(),
             lanes: Default::default(),
         };
         ShelfService {

@@ -8,11 +8,11 @@ use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::access::{Bounds, Holder, Link, Purpose, Role, SigningKey, Subject};
 use rebound_core::state::visits::VisitRef;
 use rebound_core::types::{Time, micros};
-use rebound_core::write::{SetSigningKey, SignIn, UserSet};
+use rebound_core::write::{SetSigningKey, SignIn};
 use rebound_proto::v1;
 use rebound_tls::Who;
 
-use super::people::parse_role;
+use super::people::{parse_role, user_set};
 use super::{SECRET_LASTS, add_secret, since_1970};
 use crate::backend::tickets::{Grant, Ticket};
 use crate::backend::users::{core_role, hash, role_of};
@@ -86,18 +86,8 @@ pub(super) async fn create_link(
                 .or(is_first_admin.then_some(Role::Admin));
             // To record the first admin would end her certificate.
             if let Some(role) = role.filter(|role| !(is_first_admin && *role == Role::Admin)) {
-                let (environment, name) = (environment.to_owned(), name.to_owned());
-                service
-                    .write_access(
-                        call,
-                        timeout_us,
-                        UserSet {
-                            environment,
-                            name,
-                            role,
-                        },
-                    )
-                    .await?;
+                let set = user_set(environment, name, role);
+                service.write_access(call, timeout_us, set).await?;
                 previous_role =
                     present.filter(|old| *old != role && holder.is_none_or(|holder| !holder.revoked));
             }

@@ -2,7 +2,7 @@
 
 use rebound_core::query::{AccessView, GetAccess, GetHolder};
 use rebound_core::state::access::{Holder, Role, Subject};
-use rebound_core::write::{ClientCommand, Delegated};
+use rebound_core::write::{ClientCommand, Delegated, UserSet};
 use rebound_proto::v1;
 
 use crate::authz::{ADMIN, OPERATE, allow};
@@ -112,5 +112,14 @@ impl Service {
         }
         self.write(call, timeout_us, change).await?;
         Ok(())
+    }
+}
+
+/// The write that adds a user, or changes her role.
+pub(super) fn user_set(environment: &str, name: &str, role: Role) -> UserSet {
+    UserSet {
+        environment: environment.to_owned(),
+        name: name.to_owned(),
+        role,
     }
 }

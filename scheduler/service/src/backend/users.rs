@@ -269,7 +269,8 @@ impl Users {
     /// the last recorded use is less than an hour old.
     pub fn bearer(&self, token: &str, record_use: impl FnOnce([u8; 32])) -> Result<Principal, String> {
         if !token.starts_with(tickets::PREFIX) {
-            return self.token_holder(token, record_use).map(Principal::Holder);
+            let holder = self.token_holder(token, record_use).ok_or(NO_TOKEN)?;
+            return Ok(Principal::Holder(holder));
         }
         let ticket = self.ticket(token).ok_or(NO_TICKET)?;
         Ok(match ticket.grants {
@@ -285,35 +286,20 @@ impl Users {
         })
     }
 
-    fn token_holder(&self, token: &str, record_use: impl FnOnce([u8; 32])) -> Result<Who, String> {
+    fn token_holder(&self, token: &str, record_use: impl FnOnce([u8; 32])) -> Option<Who> {
         let known = self.read();
         let hash = hash(token);
-        let found = known.secrets.get(&hash);
-        let Some(
-            secret @ Secret {
-                purpose: Purpose::Bearer(subject),
-                expires,
-                used,
-                ..
-            },
-        ) = found
-        else {
-            return Err(NO_TOKEN.to_owned());
+        let secret = known.secrets.get(&hash)?;
+        let Purpose::Bearer(user @ Subject::User { environment, name }) = &secret.purpose else {
+            return None;
         };
-        let holder = known
-            .holders
-            .get(subject)
-            .filter(|holder| holder.accepts_secret(secret));
-        let (Some(holder), Subject::User { environment, name }) = (holder, subject) else {
-            return Err(NO_TOKEN.to_owned());
-        };
-        let Some(role) = holder.role.filter(|_| time(*expires) > SystemTime::now()) else {
-            return Err(NO_TOKEN.to_owned());
-        };
-        if used.is_none_or(|used| time(used) + USED_EVERY < SystemTime::now()) {
+        let (holder, now) = (known.holders.get(user)?, SystemTime::now());
+        let is_valid = holder.accepts_secret(secret) && time(secret.expires) > now;
+        let role = holder.role.filter(|_| is_valid)?;
+        if secret.used.is_none_or(|used| time(used) + USED_EVERY < now) {
             record_use(hash);
         }
-        Ok(Who::Client {
+        Some(Who::Client {
             environment: environment.clone(),
             role: role_of(role),
             name: name.clone(),
@@ -336,10 +322,7 @@ pub fn subject(who: &Who) -> Option<Subject> {
         }),
         Who::Client {
             environment, name, ..
-        } => Some(Subject::User {
-            environment: environment.clone(),
-            name: name.clone(),
-        }),
+        } => Some(Subject::user(environment, name)),
     }
 }
 

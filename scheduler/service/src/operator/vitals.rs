@@ -1,9 +1,7 @@
 //! The call behind `rebound check`.
 
-use std::time::Duration;
-
 use rebound_core::query::GetVitals;
-use rebound_core::types::SECOND;
+use rebound_core::types::{SECOND, micros};
 use rebound_proto::v1;
 
 use crate::backend::wall_us;
@@ -21,7 +19,6 @@ pub(super) async fn vitals(
 ) -> Result<v1::VitalsReply, ApiError> {
     let (vitals, silent) = service.read(call, request.timeout_us, GetVitals).await?;
     let (host, usage) = (&service.host, vitals.overview.total.usage);
-    let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
     let left = |until_us: u64| until_us.saturating_sub(wall_us());
     let authorities = host.trusted_authorities();
     let authority = authorities

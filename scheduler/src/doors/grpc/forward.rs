@@ -4,11 +4,9 @@
 //! with a header that says who is at the other end of the client's connection. So both servers check the caller.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::error::Error;
+use std::error::Error as _;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use http::{HeaderMap, HeaderValue, Request, Response};
@@ -20,13 +18,13 @@ use rebound_tls::{Certificate, Proof, Who, root_cause};
 use rebound_web::ClientAddress;
 use tokio::sync::watch;
 use tonic::body::Body;
-use tonic::codegen::{BoxFuture, Service as HttpService};
-use tonic::server::NamedService;
+use tonic::codegen::Service as _;
 use tonic::transport::Channel;
 use tonic::{ConnectError, Status};
 
 use crate::doors::authn::Authenticator;
 use crate::doors::conn_limits::{ConnHandle, Remote};
+use crate::doors::middleware::{Answer, Middleware, Wrapped};
 use crate::drivers::peers::connect_to;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::status::to_status;
@@ -61,9 +59,8 @@ impl Forwarder {
     }
 
     /// Puts the forwarder in front of a gRPC service. A guard must stand in front of both.
-    pub fn before<S>(&self, inner: S) -> Forwarding<S> {
-        let forwarder = self.clone();
-        Forwarding { forwarder, inner }
+    pub fn before<S>(&self, inner: S) -> Wrapped<Forwarder, S> {
+        Wrapped(self.clone(), inner)
     }
 
     /// The server that a request asks for; `None` if no member has that address.
@@ -174,42 +171,18 @@ impl Forwarder {
     }
 }
 
-/// A gRPC service with a [`Forwarder`] in front of it.
-#[derive(Clone)]
-pub struct Forwarding<S> {
-    forwarder: Forwarder,
-    inner: S,
-}
-
-impl<S: NamedService> NamedService for Forwarding<S> {
-    const NAME: &'static str = S::NAME;
-}
-
-impl<S> HttpService<Request<Body>> for Forwarding<S>
-where
-    S: HttpService<Request<Body>, Response = Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Response<Body>, Infallible>;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let forwarder = self.forwarder.clone();
+impl Middleware for Forwarder {
+    fn handle(&self, request: Request<Body>, next: impl FnOnce(Request<Body>) -> Answer) -> Answer {
+        let forwarder = self.clone();
         match forwarder.addressee(request.headers()) {
             Some(id) if id == forwarder.roster.own() => {
-                let answer = self.inner.call(request);
+                let answer = next(request);
                 Box::pin(async move { Ok(forwarder.with_members(answer.await?)) })
             }
             Some(id) => Box::pin(async move { Ok(forwarder.forward(id, request).await) }),
             None => {
-                Box::pin(
-                    async move { Ok(forwarder.refuse(format!("{RELAY_KEY}: no member has this address"))) },
-                )
+                let why = format!("{RELAY_KEY}: no member has this address");
+                Box::pin(async move { Ok(forwarder.refuse(why)) })
             }
         }
     }

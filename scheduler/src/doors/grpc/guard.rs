@@ -1,23 +1,20 @@
 //! Checks each caller before the request's body is read, and attaches the [`CallContext`] to the request.
 
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Request};
 use rebound_proto::{ACTOR_KEY, ENVIRONMENT_KEY, STALE_KEY};
 use rebound_service::{ApiError, CallContext, Claims};
 use rebound_shelf_service::ShelfService;
 use rebound_tls::Proof;
 use tonic::body::Body;
-use tonic::codegen::{BoxFuture, Service as HttpService};
-use tonic::server::NamedService;
 use tonic::{Extensions, Status};
 
 use super::forward::caller;
 use crate::doors::authn::Authenticator;
 use crate::doors::conn_limits::Remote;
+use crate::doors::middleware::{Answer, Middleware, Wrapped};
 use crate::drivers::status::to_status;
 
 /// Checks callers; see the module.
@@ -29,9 +26,8 @@ pub struct Guard {
 
 impl Guard {
     /// Puts the guard in front of a gRPC service.
-    pub fn protect<S>(&self, inner: S) -> Protected<S> {
-        let guard = self.clone();
-        Protected { guard, inner }
+    pub fn protect<S>(&self, inner: S) -> Wrapped<Guard, S> {
+        Wrapped(self.clone(), inner)
     }
 
     fn admit(&self, request: &Request<Body>) -> Result<CallContext, ApiError> {
@@ -104,35 +100,12 @@ fn grpc_timeout(text: &str) -> Option<u64> {
     }
 }
 
-/// A gRPC service with a guard in front of it.
-#[derive(Clone)]
-pub struct Protected<S> {
-    guard: Guard,
-    inner: S,
-}
-
-impl<S: NamedService> NamedService for Protected<S> {
-    const NAME: &'static str = S::NAME;
-}
-
-impl<S> HttpService<Request<Body>> for Protected<S>
-where
-    S: HttpService<Request<Body>, Response = Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Response<Body>, Infallible>;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        match self.guard.admit(&request) {
+impl Middleware for Guard {
+    fn handle(&self, mut request: Request<Body>, next: impl FnOnce(Request<Body>) -> Answer) -> Answer {
+        match self.admit(&request) {
             Ok(call) => {
                 request.extensions_mut().insert(call);
-                Box::pin(self.inner.call(request))
+                next(request)
             }
             Err(error) => Box::pin(async move { Ok(to_status(error).into_http()) }),
         }
@@ -149,6 +122,7 @@ mod tests {
     use rebound_service::{ErrorCode, Principal};
     use rebound_tls::{Role, Who};
     use tonic::Code;
+    use tonic::codegen::Service as _;
 
     use super::*;
     use crate::config::TlsMode;

@@ -17,6 +17,7 @@ use rebound_core::state::{Founder, PeerRefusal};
 use rebound_core::types::{ReplicaId, Time};
 use rebound_core::version::Build;
 use rebound_proto::v1;
+use rebound_proto::v1::peer_refusal::Kind;
 use rebound_proto::v1::peers_server::Peers;
 use rebound_service::{ApiError, CallContext, Claims, Principal, Service, peers};
 use rebound_tls::Who;
@@ -254,14 +255,8 @@ impl PeerService {
     fn knows_version(&self, hello: &v1::PeerHello, build: &Build) -> Result<(), Status> {
         let (runs, ours) = self.roster.versions();
         if let Err(refused) = build.versions.allow(runs) {
-            let kind = v1::peer_refusal::Kind::OtherVersion.into();
-            let details = v1::PeerRefusal { kind }.encode_to_vec();
             let why = format!("server {} runs build {:?}: {refused}", hello.from, build.name);
-            return Err(Status::with_details(
-                Code::FailedPrecondition,
-                why,
-                details.into(),
-            ));
+            return Err(refusal(Code::FailedPrecondition, Kind::OtherVersion, why));
         }
         let theirs = codec::build("", hello.version, hello.version).versions.newest;
         if let Err(refused) = ours.allow(theirs.max(runs)) {
@@ -375,20 +370,22 @@ fn twin(other: &DuplicateServer) -> Status {
     if !other.proven {
         return Status::unavailable(other.to_string());
     }
-    let kind = v1::peer_refusal::Kind::Twin.into();
-    let details = v1::PeerRefusal { kind }.encode_to_vec();
-    Status::with_details(Code::PermissionDenied, other.to_string(), details.into())
+    refusal(Code::PermissionDenied, Kind::Twin, other.to_string())
 }
 
 /// A permanent refusal of another server. That server stops when it receives the refusal.
 fn stranger(why: PeerRefusal) -> Status {
-    use v1::peer_refusal::Kind;
     let kind = match why {
         PeerRefusal::Removed(_) => Kind::Removed,
         PeerRefusal::OtherDisk { .. } => Kind::OtherDisk,
     };
+    refusal(Code::PermissionDenied, kind, why.to_string())
+}
+
+/// A status whose details tell the other server what kind of refusal it is.
+fn refusal(code: Code, kind: Kind, why: String) -> Status {
     let details = v1::PeerRefusal { kind: kind.into() }.encode_to_vec();
-    Status::with_details(Code::PermissionDenied, why.to_string(), details.into())
+    Status::with_details(code, why, details.into())
 }
 
 #[tonic::async_trait]
@@ -423,7 +420,7 @@ impl Peers for PeerService {
                     self.roster.admits(caller.id, caller.incarnation).map_err(stranger)?;
                     continue;
                 }
-                () = self.raft.closed() => return Err(Status::unavailable("this server stops")),
+                () = self.raft.closed() => return Err(stops()),
                 frame = frames.message() => frame?,
             };
             let Some(frame) = frame else {
@@ -446,7 +443,7 @@ impl Peers for PeerService {
                 // Waiting here slows the sender down, first through the connection's flow control and then through its
                 // queue, so that nothing grows without bound.
                 if self.raft.send(message).await.is_err() {
-                    return Err(Status::unavailable("this server stops"));
+                    return Err(stops());
                 }
             }
         }

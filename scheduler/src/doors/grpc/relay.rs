@@ -154,9 +154,8 @@ impl Relays {
             Body::Message(first),
         ];
         for body in opening {
-            let frame = v1::RelayFrame { body: Some(body) };
             frames
-                .try_send(frame)
+                .try_send(frame(body))
                 .expect("the channel has room for the first frames");
         }
         let answers = client.relay(ReceiverStream::new(waiting)).await?.into_inner();
@@ -197,10 +196,7 @@ async fn forward(mut incoming: Streaming<Bytes>, frames: mpsc::Sender<v1::RelayF
             message = incoming.message() => message,
         };
         let Ok(Some(message)) = message else { return };
-        let frame = v1::RelayFrame {
-            body: Some(Body::Message(message)),
-        };
-        if frames.send(frame).await.is_err() {
+        if frames.send(frame(Body::Message(message))).await.is_err() {
             return;
         }
     }
@@ -224,9 +220,11 @@ pub fn to_agent(word: Result<AgentMessage, Status>) -> Result<v1::RelayFrame, St
         AgentMessage::Own(message) => Bytes::from(message.encode_to_vec()),
         AgentMessage::Passed(bytes) => bytes,
     };
-    Ok(v1::RelayFrame {
-        body: Some(Body::Message(bytes)),
-    })
+    Ok(frame(Body::Message(bytes)))
+}
+
+fn frame(body: Body) -> v1::RelayFrame {
+    v1::RelayFrame { body: Some(body) }
 }
 
 #[cfg(test)]

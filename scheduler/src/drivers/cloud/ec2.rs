@@ -22,7 +22,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
-use super::Cloud;
+use super::{CallError, Cloud};
 
 mod account;
 
@@ -55,14 +55,6 @@ struct HelperProcess {
     renewed: Option<Instant>,
     /// The helper process; dropping this value kills it.
     process: Child,
-}
-
-/// Why the helper gave no answer.
-enum CallError {
-    /// The question was never sent to the helper.
-    Unsent(String),
-    /// The helper may have received the question, so the outcome is unknown.
-    Unknown(String),
 }
 
 fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -99,8 +91,7 @@ impl Ec2 {
         let body = RequestBody::Check { region, needs };
         match self.request(body, LONG_TIMEOUT).await {
             Ok(ReplyBody::Checked(found)) => Ok(found),
-            Ok(_) => Err(format!("{PROGRAM} answered something else")),
-            Err(CallError::Unsent(why) | CallError::Unknown(why)) => Err(why),
+            other => Err(unanswered(other)),
         }
     }
 
@@ -116,8 +107,7 @@ impl Ec2 {
             .await
         {
             Ok(ReplyBody::Console(text)) => text,
-            Ok(_) => Err(format!("{PROGRAM} answered something else")),
-            Err(CallError::Unsent(why) | CallError::Unknown(why)) => Err(why),
+            other => Err(unanswered(other)),
         }
     }
 
@@ -277,29 +267,38 @@ impl Cloud for Ec2 {
     async fn quotas(&self) -> Vec<Result<VcpuQuota, String>> {
         match self.request(RequestBody::Quotas, LONG_TIMEOUT).await {
             Ok(ReplyBody::Quotas(quotas)) => quotas,
-            other => vec![Err(account::why(other))],
+            other => vec![Err(unanswered(other))],
         }
     }
 
     async fn inventory(&self, images: Images) -> Result<Listing, String> {
-        self.listing(images).await
+        match self.request(RequestBody::Inventory(images), LONG_TIMEOUT).await {
+            Ok(ReplyBody::Inventory(listing)) => Ok(listing),
+            other => Err(unanswered(other)),
+        }
     }
 
     async fn roll(&self, home: &str, call: RollCall) -> Result<RollReply, String> {
         let home = home.to_owned();
         match self.request(RequestBody::Roll { home, call }, LONG_TIMEOUT).await {
             Ok(ReplyBody::Roll(reply)) => reply,
-            Ok(_) => Err(format!("{PROGRAM} answered something else")),
-            Err(CallError::Unsent(why) | CallError::Unknown(why)) => Err(why),
+            other => Err(unanswered(other)),
         }
     }
 
     async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String> {
         match self.request(RequestBody::Prices { since }, LONG_TIMEOUT).await {
             Ok(ReplyBody::Prices(prices)) => prices,
-            Ok(_) => Err(format!("{PROGRAM} answered something else")),
-            Err(CallError::Unsent(why) | CallError::Unknown(why)) => Err(why),
+            other => Err(unanswered(other)),
         }
+    }
+}
+
+/// Says why a request has not got the reply that belongs to it.
+fn unanswered(unwanted: Result<ReplyBody, CallError>) -> String {
+    match unwanted {
+        Ok(_) => format!("{PROGRAM} answered something else"),
+        Err(CallError::Unsent(why) | CallError::Unknown(why)) => why,
     }
 }
 

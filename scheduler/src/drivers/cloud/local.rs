@@ -21,7 +21,7 @@ use rebound_pricer::pool::ZoneNames;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Cloud;
+use super::{CallError, Cloud};
 
 /// Time limit of one request to the simulated cloud.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,18 +34,19 @@ pub struct Local {
     address: SocketAddr,
 }
 
-/// Why the simulated cloud gave no answer.
-enum CallError {
-    /// The request was never sent to the cloud.
-    Unsent(String),
-    /// The cloud may have carried out the request.
-    Unknown(String),
-}
-
 impl Local {
     /// Creates a client for the simulated cloud at this loopback address.
     pub fn new(address: SocketAddr) -> Local {
         Local { address }
+    }
+
+    /// Reads at most `max` bytes. A read changes nothing, so it does not matter whether a failed one was sent.
+    async fn get(&self, path: &str, max: usize) -> Result<Bytes, String> {
+        match timeout(CALL_TIMEOUT, self.request(Method::GET, path, Bytes::new(), max)).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(CallError::Unsent(why) | CallError::Unknown(why))) => Err(why),
+            Err(_) => Err(format!("{}: no answer in time", self.address)),
+        }
     }
 
     async fn request(&self, method: Method, path: &str, body: Bytes, max: usize) -> Result<Bytes, CallError> {
@@ -109,23 +110,14 @@ impl Cloud for Local {
     }
 
     async fn bill(&self) -> Result<Vec<(u64, u64)>, String> {
-        let asked = self.request(Method::GET, "/bill", Bytes::new(), ANSWER_BYTES_MAX);
-        match timeout(CALL_TIMEOUT, asked).await {
-            Ok(Ok(answer)) => serde_json::from_slice(&answer).map_err(|error| error.to_string()),
-            Ok(Err(CallError::Unsent(why) | CallError::Unknown(why))) => Err(why),
-            Err(_) => Err(format!("{}: no answer in time", self.address)),
-        }
+        let answer = self.get("/bill", ANSWER_BYTES_MAX).await?;
+        serde_json::from_slice(&answer).map_err(|error| error.to_string())
     }
 
     async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String> {
         let path = format!("/prices?since={}", since.0);
         let max = usize::try_from(FILE_BYTES_MAX).unwrap_or(usize::MAX);
-        let asked = self.request(Method::GET, &path, Bytes::new(), max);
-        let answer = match timeout(CALL_TIMEOUT, asked).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(CallError::Unsent(why) | CallError::Unknown(why))) => return Err(why),
-            Err(_) => return Err(format!("{}: no answer in time", self.address)),
-        };
+        let answer = self.get(&path, max).await?;
         if answer.is_empty() {
             return Ok(Vec::new());
         }

@@ -2,18 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::SystemTime;
 
 use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
-use rebound_service::backend::SERVER_CERTIFICATE_LASTS;
-use rebound_tls::{Authority, Credentials, Invitation, Name, Request, Who, write_private};
+use rebound_tls::{Authority, Credentials, Invitation, Name, Who, write_private};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt as _;
 
 use super::Failure;
 use super::disk::{DiskRecord, create_private};
 use crate::config::{Config, parse_bucket};
+use crate::drivers::credentials::signed_by;
 
 /// The key of the [`ClusterRecord`], after the prefix.
 const CLUSTER: &str = "cluster.json";
@@ -89,19 +88,8 @@ impl SharedAuthority {
             cluster: self.named.clone(),
             who: Who::Server(server),
         };
-        let request = Request::create()?;
-        let signed = authority.sign(
-            &request.der,
-            &name,
-            0,
-            SystemTime::now(),
-            SERVER_CERTIFICATE_LASTS,
-        )?;
-        let credentials = Credentials {
-            authorities: Credentials::load(folder)?.authorities,
-            chain: vec![signed, authority.certificate().clone()],
-            key: Some(request.key()),
-        };
+        let mut credentials = signed_by(&authority, &name)?;
+        credentials.authorities = Credentials::load(folder)?.authorities;
         Ok(credentials.save(folder)?)
     }
 }

@@ -1,7 +1,7 @@
 //! A place's data directory, and the folders beside it in which a new one is built.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Failure;
 use crate::config::Config;
+use crate::drivers::files::absent;
+use crate::drivers::restore::parent;
 use crate::drivers::store::Store;
 
 /// The file of the [`DiskRecord`] in a data directory. It is written last, so it marks a new directory as complete.
@@ -119,15 +121,8 @@ pub(super) fn create_private(dir: &Path) -> Result<(), Failure> {
 }
 
 fn emptied(dir: PathBuf) -> Result<PathBuf, Failure> {
-    match fs::remove_dir_all(&dir) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(at::<io::Error>(&dir)(error)),
-        _ => Ok(dir),
-    }
-}
-
-fn parent(dir: &Path) -> &Path {
-    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new("."))
+    absent(fs::remove_dir_all(&dir)).map_err(at(&dir))?;
+    Ok(dir)
 }
 
 fn sync(dir: &Path) -> Result<(), Failure> {

@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 use rebound_core::state::rolls::Load;
 
+use crate::drivers::memory::resident_mib;
+
 /// The length of one measurement.
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -25,7 +27,7 @@ impl Meter {
 
     /// Looks at the memory. After a minute, returns that minute's load and begins the next one.
     pub(super) fn take(&mut self) -> Option<Load> {
-        self.memory_mib = self.memory_mib.max(memory_mib().unwrap_or(0));
+        self.memory_mib = self.memory_mib.max(resident_mib().unwrap_or(0));
         let length = self.since.elapsed();
         if length < MINUTE {
             return None;
@@ -49,11 +51,4 @@ fn cpu_time() -> Duration {
     // SAFETY: `clock_gettime` only writes to `time`, and leaves it alone if it fails.
     unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
-}
-
-fn memory_mib() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kib / 1_024)
 }
