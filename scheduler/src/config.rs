@@ -345,21 +345,11 @@ impl Config {
         if self.members.is_empty() || state.members.is_empty() || self.boot.is_some() {
             return None;
         }
-        let own: Vec<(u64, String)> = self
-            .founders()
-            .into_iter()
-            .map(|one| (one.id.0, one.peer))
-            .collect();
-        let theirs: Vec<(u64, String)> = state
-            .members
-            .iter()
-            .map(|(id, member)| (id.0, member.peer.clone()))
-            .collect();
-        let text = |list: &[(u64, String)]| {
-            let one = |(id, peer): &(u64, String)| format!("{id} at {peer}");
-            list.iter().map(one).collect::<Vec<_>>().join(", ")
-        };
-        (own != theirs).then(|| format!("the file names {}; the cluster has {}", text(&own), text(&theirs)))
+        let listed = |id: ReplicaId, peer: &str| format!("{} at {peer}", id.0);
+        let own = self.founders().into_iter().map(|one| listed(one.id, &one.peer));
+        let theirs = state.members.iter().map(|(id, one)| listed(id, &one.peer));
+        let (own, theirs) = (Vec::from_iter(own).join(", "), Vec::from_iter(theirs).join(", "));
+        (own != theirs).then(|| format!("the file names {own}; the cluster has {theirs}"))
     }
 }
 

@@ -73,7 +73,6 @@ pub struct Server;
 pub struct RunningServer {
     handle: Handle,
     control: mpsc::UnboundedSender<Control>,
-    dismissed: watch::Receiver<Option<String>>,
     roster: Arc<Roster>,
     /// Tells load balancers that the server is about to stop, and how long they need to notice.
     drain: (watch::Sender<bool>, Duration),
@@ -89,12 +88,6 @@ impl Server {
     /// credentials; the other founders must already have theirs.
     pub fn init(config: &Config) -> Result<(), StartError> {
         init::create(config)
-    }
-
-    /// Creates the data directory of a server that `rebound operator add` added to a running cluster, and registers it
-    /// there. `address` is the client address of any server of that cluster. Must be called within a tokio runtime.
-    pub async fn join(config: &Config, address: &str) -> Result<(), StartError> {
-        join(config, &Build::ours(), address).await
     }
 
     /// Starts a server on its existing data directory, without pages. Must be called within a tokio runtime.
@@ -275,7 +268,6 @@ impl Server {
         Ok(RunningServer {
             handle,
             control,
-            dismissed: roster.dismissal(),
             roster,
             drain: (drain, Duration::from_secs(config.web.drain_s.into())),
             stop,
@@ -322,47 +314,24 @@ impl RunningServer {
         &self.handle
     }
 
-    /// Resolves when the tokio task that runs the replica has ended, because the server was stopped or it panicked.
-    pub async fn ended(&mut self) {
-        let _ = (&mut self.node).await;
-    }
-
-    /// Resolves, with the reason, when the server must stop: it is no member of its cluster, another process uses its
-    /// id, its state differs from that of the others, or its build does not support the cluster's version.
-    pub async fn dismissed(&self) -> String {
-        dismissal(self.dismissed.clone()).await
-    }
-
     /// Stops the server in this order: hands leadership to another server, ends the agents' streams, makes all queued
     /// writes durable, closes the listeners, and releases the data directory.
-    pub async fn stop(self) {
-        let RunningServer {
-            handle,
-            control,
-            dismissed: _,
-            roster: _,
-            drain: _,
-            stop,
-            node,
-            mut listeners,
-            writer,
-            closed,
-        } = self;
-        drop(handle);
+    pub async fn stop(mut self) {
+        drop(self.handle);
         // Keep the listeners for peers and clients open until another server leads.
-        let _ = control.send(Control::Stop);
-        if !node.is_finished() {
-            let _ = tokio::time::timeout(CLOSE_TIMEOUT, node).await;
+        let _ = self.control.send(Control::Stop);
+        if !self.node.is_finished() {
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.node).await;
         }
-        stop.send_replace(true);
+        self.stop.send_replace(true);
         let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
-        for listener in &mut listeners {
+        for listener in &mut self.listeners {
             if tokio::time::timeout_at(deadline, &mut *listener).await.is_err() {
                 listener.abort();
             }
         }
-        let _ = tokio::task::spawn_blocking(move || writer.join()).await;
-        if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.is_err() {
+        let _ = tokio::task::spawn_blocking(move || self.writer.join()).await;
+        if tokio::time::timeout(CLOSE_TIMEOUT, self.closed).await.is_err() {
             tracing::warn!("the store is not closed after {CLOSE_TIMEOUT:?}");
         }
         tracing::info!("server stopped");
@@ -446,7 +415,7 @@ async fn run(mut server: RunningServer) -> End {
             "the handlers for SIGTERM and SIGINT cannot be set up",
         )));
     };
-    let told = server.dismissed.clone();
+    let told = server.roster.dismissal();
     tokio::select! {
         _ = terminate.recv() => {
             tracing::info!("SIGTERM: stopping");
@@ -455,7 +424,8 @@ async fn run(mut server: RunningServer) -> End {
             tokio::time::sleep(*lasts).await;
         }
         _ = interrupt.recv() => tracing::info!("SIGINT: stopping"),
-        () = server.ended() => return End::Failed,
+        // Nobody has stopped the server, so the task that runs the replica has panicked.
+        _ = &mut server.node => return End::Failed,
         why = dismissal(told) => {
             if server.roster.is_outgrown() {
                 tracing::error!(%why, "this build does not support the cluster's version: stopping");
@@ -478,15 +448,13 @@ async fn run(mut server: RunningServer) -> End {
     End::Stopped
 }
 
-/// Resolves, with the reason, when this server must stop; see [`RunningServer::dismissed`].
+/// Resolves, with the reason, when this server must stop: it is no member of its cluster, another process uses its
+/// id, its state differs from that of the others, or its build does not support the cluster's version.
 async fn dismissal(mut told: watch::Receiver<Option<String>>) -> String {
-    loop {
-        let why = told.borrow_and_update().clone();
-        match why {
-            Some(why) => return why,
-            None if told.changed().await.is_ok() => {}
-            None => std::future::pending().await,
-        }
+    let why = told.wait_for(Option::is_some).await.map(|why| (*why).clone());
+    match why {
+        Ok(Some(why)) => why,
+        _ => std::future::pending().await,
     }
 }
 

@@ -8,7 +8,7 @@ use rebound_intake::batcher::{JobReply, JobRequest};
 use crate::authz::SUBMIT;
 use crate::backend::PhotoList;
 use crate::context::CallContext;
-use crate::jobs::{append_photos, close_job, open_job};
+use crate::jobs::{append_photos, open_job};
 use crate::service::Service;
 
 impl Service {
@@ -38,7 +38,7 @@ impl Service {
                 if partial {
                     self.write(call, 0, ClosePartial { job, total }).await?;
                 } else {
-                    close_job(self, call, 0, Close { job, total }).await?;
+                    self.write(call, 0, Close { job, total }).await?;
                 }
                 Reply::Done
             }

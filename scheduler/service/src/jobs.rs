@@ -30,8 +30,7 @@ calls! {
     "Jobs/Task", READ => task(v1::TaskRequest) -> v1::TaskReply;
 }
 
-/// Opens a job. Like [`append_photos`] and [`close_job`], it serves clients and queues: checks that concern both belong
-/// here.
+/// Opens a job. Like [`append_photos`], it serves clients and queues: checks that concern both belong here.
 pub async fn open_job(
     service: &Service,
     call: &CallContext,
@@ -69,16 +68,6 @@ fn audit_place(service: &Service, call: &CallContext, name: &str, error: &NodeEr
     }
 }
 
-/// Closes a job to further photos.
-pub(crate) async fn close_job(
-    service: &Service,
-    call: &CallContext,
-    timeout_us: u64,
-    close: Close,
-) -> Result<(), NodeError> {
-    service.write(call, timeout_us, close).await
-}
-
 async fn open(
     service: &Service,
     call: &CallContext,
@@ -110,7 +99,9 @@ async fn close(
     request: v1::CloseRequest,
 ) -> Result<v1::JobReply, ApiError> {
     let (job, total) = (JobId(request.job), request.total);
-    close_job(service, call, request.timeout_us, Close { job, total }).await?;
+    service
+        .write(call, request.timeout_us, Close { job, total })
+        .await?;
     job_reply(service, call, request.timeout_us, job, 0)
         .await
         .map_err(ApiError::after_write)

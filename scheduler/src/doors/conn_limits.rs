@@ -345,7 +345,8 @@ impl Middleware for ConnLimits {
             let refusal = to_status(ApiError::overloaded(CROWDED));
             return Box::pin(async move { Ok(refusal.into_http()) });
         }
-        next(request.map(|body| Body::new(LimitedBody::new(self, body))))
+        let (limits, bytes) = (self.clone(), 0);
+        next(request.map(|body| Body::new(LimitedBody { body, limits, bytes })))
     }
 }
 
@@ -358,14 +359,6 @@ struct LimitedBody {
 }
 
 impl LimitedBody {
-    fn new(limits: &ConnLimits, body: Body) -> LimitedBody {
-        LimitedBody {
-            body,
-            limits: limits.clone(),
-            bytes: 0,
-        }
-    }
-
     /// Counts received bytes of the body. False if the limit of all incomplete requests is exceeded.
     fn count(&mut self, bytes: usize) -> bool {
         self.bytes += bytes as u64;

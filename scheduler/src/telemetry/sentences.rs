@@ -7,18 +7,16 @@ use rebound_core::state::access::Purpose;
 use rebound_core::types::ReplicaId;
 use rebound_service::backend::role_of;
 
-/// What happened, in words. The job, if there is one, is a field of the log line.
+/// What happened, in words. The job, if there is one, is a field of the log line. Facts that the log gives with
+/// fields of their own need no sentence.
 pub(super) fn sentence(event: &Event) -> String {
     let photos = |first: &u64, count: &u64| format!("{count} photos from number {first} on");
     let instead =
         |of: &Option<ReplicaId>| of.map_or_else(String::new, |id| format!(", in place of server {id}"));
     match &event.fact {
-        Fact::Began { cluster } => format!("cluster {cluster} began"),
         Fact::Restored { cluster, before } => {
             format!("cluster {cluster} was restored from a backup of {before}")
         }
-        Fact::ClockAccepted { by } => format!("the cluster's clock was set forward by {by} µs"),
-        Fact::SettingChanged { name, value } => format!("the setting {name} is now {value}"),
         Fact::EnvironmentAllotted { name } => format!("the limits of environment {name} were changed"),
         Fact::EnvironmentSleeps { name, until } => match until {
             Some(until) => format!(
@@ -36,10 +34,7 @@ pub(super) fn sentence(event: &Event) -> String {
         .to_owned(),
         Fact::KeysForgotten { count } => format!("{count} idempotency keys have expired"),
 
-        Fact::JobOpened { name } => format!("the job {name} was opened"),
         Fact::JobClosed { .. } => "the job takes no more photos".to_owned(),
-        Fact::JobDone { succeeded, failed } => format!("{succeeded} photos succeeded, and {failed} failed"),
-        Fact::JobCancelled { unended } => format!("the job was cancelled with {unended} photos left"),
         Fact::JobDeleted { tasks } => format!("the job was deleted with its {tasks} photos"),
         Fact::TasksQueued { first, count } => format!("{} were queued", photos(first, count)),
         Fact::TasksLate { first, count, late } => format!("{late} of {} are late", photos(first, count)),
@@ -99,12 +94,6 @@ pub(super) fn sentence(event: &Event) -> String {
         Fact::DocumentSent { name, revision, .. } => {
             format!("the delivery of revision {revision} of {name} has ended")
         }
-
-        Fact::WorkerJoined { worker, name } => format!("worker {worker} joined as {name}"),
-        Fact::WorkerLost { worker, why, .. } => format!("worker {worker} was lost: {why}"),
-        Fact::WorkerLeft { worker } => format!("worker {worker} left"),
-        Fact::WorkerDraining { worker } => format!("worker {worker} gets no new photos"),
-        Fact::WorkerResumed { worker } => format!("worker {worker} gets photos again"),
 
         Fact::MemberAdded { server, replaces } => {
             format!("server {server} was added as a learner{}", instead(replaces))

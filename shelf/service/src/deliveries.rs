@@ -25,14 +25,6 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 3600);
 /// A leader tries for at least this long: the report's day may have passed while the servers slept.
 const TRY_AT_LEAST: Duration = Duration::from_secs(3600);
 
-/// A revision of a report that must be sent.
-#[derive(Clone, Copy)]
-struct Delivery<'a> {
-    environment: &'a str,
-    visit: &'a str,
-    revision: u64,
-}
-
 /// How one attempt has ended.
 enum Attempt {
     Accepted,
@@ -70,14 +62,9 @@ impl Deliveries {
         let sent = if let Some(about) = name.strip_prefix(DAILY) {
             self.scheduler.daily.send(about, revision).await
         } else if let Some(visit) = name.strip_prefix(REPORT) {
-            let delivery = Delivery {
-                environment: &environment,
-                visit,
-                revision,
-            };
             let both = tokio::join!(
-                self.deliver_to(Receiver::Webhook, delivery),
-                self.deliver_to(Receiver::Bucket, delivery)
+                self.deliver_to(Receiver::Webhook, &environment, visit, revision),
+                self.deliver_to(Receiver::Bucket, &environment, visit, revision)
             );
             match both {
                 (Sent::Delivered, Sent::Delivered) => Sent::Delivered,
@@ -104,17 +91,12 @@ impl Deliveries {
     }
 
     /// Sends a report to one receiver until that has accepted it, or a day has passed.
-    async fn deliver_to(&self, to: Receiver, delivery: Delivery<'_>) -> Sent {
-        let Delivery {
-            environment,
-            visit,
-            revision,
-        } = delivery;
+    async fn deliver_to(&self, to: Receiver, environment: &str, visit: &str, revision: u64) -> Sent {
         let (lane, receiver) = (self.lanes.get(environment, to), to.as_str());
         let began = tokio::time::Instant::now();
         for pause in pauses(self.scheduler.host.random()) {
             let permit = lane.admit().await;
-            match self.attempt(to, delivery).await {
+            match self.attempt(to, environment, visit, revision).await {
                 Ok(Attempt::Needless) => return Sent::Delivered,
                 Ok(Attempt::Accepted) => {
                     if lane.succeeded() {
@@ -148,12 +130,13 @@ impl Deliveries {
     }
 
     /// Sends a report once. An error is the cluster's, not the receiver's.
-    async fn attempt(&self, to: Receiver, delivery: Delivery<'_>) -> Result<Attempt, NodeError> {
-        let Delivery {
-            environment,
-            visit,
-            revision,
-        } = delivery;
+    async fn attempt(
+        &self,
+        to: Receiver,
+        environment: &str,
+        visit: &str,
+        revision: u64,
+    ) -> Result<Attempt, NodeError> {
         let webhook = match to {
             Receiver::Bucket if self.scheduler.receivers.has_bucket() => None,
             Receiver::Bucket => return Ok(Attempt::Needless),

@@ -247,17 +247,11 @@ impl Users {
 
     /// What kind of proof a bearer token is, and when it ends.
     pub fn login(&self, token: &str) -> Login {
-        if let Some(Ticket {
-            since,
-            bounds,
-            expires,
-            grants,
-            ..
-        }) = self.ticket(token)
-        {
-            return match grants {
+        if let Some(ticket) = self.ticket(token) {
+            let Ticket { since, bounds, .. } = ticket;
+            return match ticket.grants {
                 Grant::Session(_) => Login::Session { since, bounds },
-                Grant::Visit { .. } => Login::Shared(time(expires)),
+                Grant::Visit { .. } => Login::Shared(time(ticket.expires)),
             };
         }
         let hash = hash(token);

@@ -137,16 +137,12 @@ impl Relays {
     /// Relays an agent's stream to the leader. `first` is the agent's first message.
     pub async fn open(
         &self,
-        relay: Relay,
+        mut relay: Relay,
         head: v1::RelayHead,
         first: Bytes,
         incoming: Streaming<Bytes>,
     ) -> Result<Outgoing, Status> {
-        let Relay {
-            leader,
-            mut client,
-            permit,
-        } = relay;
+        let leader = relay.leader;
         let (frames, waiting) = mpsc::channel(MESSAGES_AHEAD);
         let opening = [
             Body::Hello(self.roster.hello(leader)),
@@ -158,10 +154,10 @@ impl Relays {
                 .try_send(frame(body))
                 .expect("the channel has room for the first frames");
         }
-        let answers = client.relay(ReceiverStream::new(waiting)).await?.into_inner();
+        let answers = relay.client.relay(ReceiverStream::new(waiting)).await?;
         tracing::info!(%leader, "an agent's stream is relayed");
         tokio::spawn(forward(incoming, frames));
-        Ok(Box::pin(self.answers(leader, answers, permit)))
+        Ok(Box::pin(self.answers(leader, answers.into_inner(), relay.permit)))
     }
 
     fn answers(

@@ -5,7 +5,7 @@
 //! [`Sink`] writes a backup, and [`Decrypted`] reads an encrypted one.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Read, Write};
+use std::io::{self, BufWriter, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
@@ -45,6 +45,17 @@ impl Sink {
         Ok(Sink::Sealed { file, into, age })
     }
 
+    pub fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            Sink::Plain(file) => file.write_all(bytes),
+            Sink::Memory(all) => all.write_all(bytes),
+            Sink::Sealed { into, age, .. } => into.write_all(bytes).or_else(|error| {
+                ended(age)?;
+                Err(error)
+            }),
+        }
+    }
+
     /// Waits until everything is on the disk.
     pub fn finish(self) -> io::Result<()> {
         match self {
@@ -76,27 +87,6 @@ fn sync(file: &File) -> io::Result<()> {
         file.sync_all()?;
     }
     Ok(())
-}
-
-impl Write for Sink {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Sink::Plain(file) => file.write(bytes),
-            Sink::Memory(all) => all.write(bytes),
-            Sink::Sealed { into, age, .. } => into.write(bytes).or_else(|error| {
-                ended(age)?;
-                Err(error)
-            }),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        match self {
-            Sink::Plain(file) => file.flush(),
-            Sink::Memory(_) => Ok(()),
-            Sink::Sealed { into, .. } => into.flush(),
-        }
-    }
 }
 
 /// The decrypted content of a file. Reading to its end fails if the key is wrong or the file was changed.

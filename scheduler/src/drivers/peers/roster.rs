@@ -43,6 +43,7 @@ pub struct Roster {
     dismissed: watch::Sender<Option<String>>,
 }
 
+#[derive(Default)]
 struct Inner {
     members: BTreeMap<ReplicaId, Member>,
     last: ReplicaId,
@@ -80,12 +81,8 @@ impl Roster {
                 .map(|founder| founder.id)
                 .max()
                 .unwrap_or_default(),
-            moved: Vec::new(),
-            contacts: BTreeMap::new(),
-            met: BTreeMap::new(),
             version: FIRST,
-            certified: BTreeSet::new(),
-            processes: BTreeMap::new(),
+            ..Inner::default()
         };
         let roster = Roster {
             cluster,
