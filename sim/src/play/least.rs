@@ -1,6 +1,8 @@
 //! The lowest cost of a scenario for any policy, even with perfect foresight. Converts the scenario into a [case](Case)
 //! for [`crate::bound`].
 
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
 use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{Market, MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::catalogue::Catalogue;
@@ -26,6 +28,29 @@ const WAVES_MAX: usize = 500;
 /// The solver's time grows with the pools, and plans use only the cheapest.
 const POOLS_KEPT: usize = 36;
 
+/// How many results a [`Solved`] keeps.
+const SOLVED_MAX: usize = 64;
+
+/// The results of the last cases. Policies that are compared mostly have the same case, which takes a second to solve.
+struct Solved<T>(Mutex<Vec<(Case, Arc<OnceLock<T>>)>>);
+
+impl<T: Clone> Solved<T> {
+    const fn new() -> Self {
+        Solved(Mutex::new(Vec::new()))
+    }
+
+    fn get(&self, case: &Case, solve: fn(&Case) -> T) -> T {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = all.iter().position(|(known, _)| known == case);
+        let entry = known.map_or_else(|| (case.clone(), Arc::default()), |at| all.remove(at));
+        let result = entry.1.clone();
+        all.insert(0, entry);
+        all.truncate(SOLVED_MAX);
+        drop(all);
+        result.get_or_init(|| solve(case)).clone()
+    }
+}
+
 /// Lower bound on the cost of a scenario with at most `late` late photos. It uses the same billing terms as
 /// `Outcome::plain_micro_usd`, so the two can be compared.
 ///
@@ -33,7 +58,12 @@ const POOLS_KEPT: usize = 36;
 ///
 /// If an instance type of the market is unknown, or no plan can finish all photos before the end.
 pub fn least(scenario: &Scenario, late: u64) -> Result<Bound, MarketError> {
-    bound(&case(scenario, late)?).map_err(|error| MarketError(error.to_string()))
+    static SOLVED: Solved<Result<Bound, String>> = Solved::new();
+    SOLVED
+        .get(&case(scenario, late)?, |case| {
+            bound(case).map_err(|error| error.to_string())
+        })
+        .map_err(MarketError)
 }
 
 /// The lowest cost of all waves in millionths of USD, if each wave has its own whole machines, which start for it and
@@ -57,18 +87,23 @@ pub fn whole(scenario: &Scenario) -> Result<Option<u64>, MarketError> {
     if case.pools.len() > POOLS_KEPT || case.pools.iter().any(|pool| pool.paid > 0) {
         return Ok(None);
     }
-    let each = waves.iter().map(|wave| {
+    static SOLVED: Solved<Option<u64>> = Solved::new();
+    Ok(SOLVED.get(&case, wave_by_wave))
+}
+
+fn wave_by_wave(case: &Case) -> Option<u64> {
+    let each = case.waves.iter().map(|wave| {
         let part = wave.photos.div_ceil(PARTS_MAX).max(1);
         let mut case = case.clone();
         case.pools.iter_mut().for_each(|pool| pool.photo_us *= part);
-        let due = Time(wave.at.0 + wave.over + scenario.deadline);
+        let due = Time(wave.at.0 + wave.over + case.deadline_us);
         // Begin only one boot time before the wave: earlier capacity does not matter, but `exact` would take it into
         // account.
         let boots = case.pools.iter().map(|pool| pool.boot_us).max().unwrap_or(0);
         case.begin = Time(wave.at.0.saturating_sub(boots)).max(case.begin);
         exact(&case, wave.photos / part, wave.at, due)
     });
-    Ok(each.sum())
+    each.sum()
 }
 
 fn case(scenario: &Scenario, late: u64) -> Result<Case, MarketError> {

@@ -1,5 +1,6 @@
 //! Builds the planner's view of machines, money and the market. Start with [`fleet`].
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -239,7 +240,7 @@ fn workers<'a>(
     for (id, worker) in state.workers.iter_live() {
         let bought = state.machines.of_worker(id);
         let pool = bought.map_or(&worker.join.pool, |(_, machine)| &machine.pool);
-        let assumed = by_market(market, needs, pool);
+        let assumed = LazyCell::new(|| by_market(market, needs, pool));
         let slots = u64::from(worker.join.slots.max(1));
         let mut speeds = BTreeMap::new();
         for need in needs {
@@ -316,11 +317,11 @@ fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], contr
     };
     // If many are overdue, the image or the cloud is at fault, and more machines would only cost more.
     let overdue = waits.iter().filter(|(_, one)| is_overdue(one)).count();
-    let are_few = overdue <= (state.machines.live().count() / OVERDUE_ONE_IN).max(1);
+    let are_few = overdue <= (state.machines.live_count() / OVERDUE_ONE_IN).max(1);
     let unit = |(id, machine): (&InstanceId, &Machine)| {
         let ready = machine_ready_at(&state.pools, control, machine).max(now);
         // No photo counts on an overdue machine, so another is bought. It may still join.
-        let needs = if are_few && is_overdue(machine) {
+        let needs = if overdue > 0 && are_few && is_overdue(machine) {
             &[]
         } else {
             needs

@@ -21,12 +21,14 @@ impl State {
     /// Accounts for attempts that ended on a bought machine: counts the photos that succeeded, and charges the machine
     /// time of the attempts.
     pub(crate) fn account_attempts(&mut self, context: &Context, ended: &EndedAttempts) {
-        if self.machines.of_worker(ended.worker).is_none() {
+        let Some((_, machine)) = self.machines.of_worker(ended.worker) else {
             return;
-        }
+        };
         if ended.cause.is_none() {
             self.spend.record_photos(context.at, ended.rows.len());
-            self.record_first_result(context, ended);
+            if machine.first_result.is_none() {
+                self.record_first_result(context, ended);
+            }
         }
         self.count_cost(ended);
     }

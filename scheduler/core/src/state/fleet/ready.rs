@@ -132,7 +132,7 @@ impl State {
         let Some((id, machine)) = self.machines.of_worker(ended.worker) else {
             return;
         };
-        let Some(given) = machine.first_assigned.filter(|_| machine.first_result.is_none()) else {
+        let Some(given) = machine.first_assigned else {
             return;
         };
         let (id, pool) = (id.clone(), machine.pool.clone());

@@ -18,11 +18,14 @@ const FINE: u64 = WEIGHT_MAX as u64;
 /// photos before it. So new runs cannot delay an old one for ever.
 pub fn in_order(state: &State, worker: WorkerId) -> Vec<(RunKey, Run)> {
     let mut held = state.runs.of_worker(worker);
+    if held.len() < 2 {
+        return held;
+    }
     let place = |key: &RunKey, run: &Run| {
         let job = state.jobs.get_in(key.env, key.job);
         job.map(|job| state.jobs.queue_key_at(key.env, key.job, job, run.first))
     };
-    held.sort_by_key(|(key, run)| (key.env, place(key, run), run.first));
+    held.sort_by_cached_key(|(key, run)| (key.env, place(key, run), run.first));
     let weight = |env| u64::from(state.quota(env).weight.max(1));
     let lightest = held.iter().map(|(key, _)| weight(key.env)).min().unwrap_or(1);
     let (mut env, mut done, mut ends) = (EnvId(0), 0, 0);
