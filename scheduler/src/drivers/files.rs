@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -92,15 +93,16 @@ impl Files {
         self.0.holders.copies_needed()
     }
 
-    async fn store(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+    /// With the `whole` content, the copies need not read it back from the first holder.
+    async fn store(&self, name: &Name, parts: Parts, whole: Option<Bytes>) -> Result<(), FileError> {
         let mut others = self.holders();
         let first = others.remove(0);
         first.put(name, parts).await?;
         // The copies go on when this call has returned.
         let send = |other: Arc<dyn Holder>| {
-            let (files, first, name) = (self.clone(), first.clone(), name.clone());
+            let (files, first, name, whole) = (self.clone(), first.clone(), name.clone(), whole.clone());
             tokio::spawn(async move {
-                copy(&*first, &*other, &name)
+                copy(&*first, &*other, &name, whole)
                     .await
                     .inspect_err(|_| files.sweep_soon(&name))
             })
@@ -234,7 +236,7 @@ impl FileStore for Files {
 
     async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
         self.spare(std::slice::from_ref(name)).await;
-        let stored = self.store(name, parts).await;
+        let stored = self.store(name, parts, None).await;
         self.0.puts.fetch_add(1, Ordering::Relaxed);
         self.announce(name.clone());
         stored.inspect_err(|why| failed("put", name, why))
@@ -252,8 +254,9 @@ impl FileStore for Files {
         spool.inspect_err(|why| failed("upload", &name, why))
     }
 
-    async fn put_upload(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
-        let stored = self.store(name, parts).await;
+    async fn put_upload(&self, name: &Name, content: Bytes) -> Result<(), FileError> {
+        let whole = (content.len() <= parts::WHOLE_BYTES_MAX).then(|| content.clone());
+        let stored = self.store(name, parts::of_bytes(content), whole).await;
         if let Err(why) = &stored {
             failed("upload", name, why);
             self.discard(vec![name.clone()]).await;
@@ -351,9 +354,18 @@ impl FileStore for Files {
 ///
 /// The deletion of an upload may overtake its copy. So a copy that finds its source gone deletes itself. A copy that
 /// still finds it has arrived before the second pass of [`FileStore::discard`].
-async fn copy(from: &dyn Holder, to: &dyn Holder, name: &Name) -> Result<(), FileError> {
+async fn copy(
+    from: &dyn Holder,
+    to: &dyn Holder,
+    name: &Name,
+    whole: Option<Bytes>,
+) -> Result<(), FileError> {
     let deleted = || FileError::Unavailable("the file was deleted while it was copied".to_owned());
-    to.put(name, from.get(name).await?.ok_or_else(deleted)?).await?;
+    let parts = match whole {
+        Some(content) => parts::of_bytes(content),
+        None => from.get(name).await?.ok_or_else(deleted)?,
+    };
+    to.put(name, parts).await?;
     if name.upload.is_some() && !from.missing(vec![name.clone()]).await?.is_empty() {
         to.delete(vec![name.clone()]).await?;
         return Err(deleted());

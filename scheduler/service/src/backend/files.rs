@@ -13,7 +13,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::{Fate, UploadId, UploadedFile};
 use rebound_core::types::{Caller, ReplicaId, Time};
 use rebound_proto::v1;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 use super::node::NodeError;
 use crate::error::{ApiError, ErrorCode};
@@ -43,7 +43,7 @@ pub trait FileStore: Send + Sync {
     /// A place on this server's disk for a photo that arrives. Fails if uploads have no room.
     async fn spool(&self, environment: &str) -> Result<Box<dyn Spool>, FileError>;
     /// Like [`FileStore::put`], for an uploaded photo and on any server. Leaves no file if it fails.
-    async fn put_upload(&self, name: &Name, parts: Parts) -> Result<(), FileError>;
+    async fn put_upload(&self, name: &Name, content: Bytes) -> Result<(), FileError>;
     /// True if a file would survive the loss of a server.
     async fn is_safe(&self, name: &Name) -> Result<bool, FileError>;
     /// Deletes uploaded photos of one environment now. The sweep deletes the copies that this call does not reach.
@@ -160,7 +160,20 @@ pub struct Digest(pub [u8; 32]);
 impl Digest {
     /// The digest of this content.
     pub fn of(content: &[u8]) -> Digest {
-        Digest(Sha256::digest(content).into())
+        let mut hasher = Digest::hasher();
+        hasher.update(content);
+        hasher.into()
+    }
+
+    /// For content that comes in parts. Unlike `sha2`, `ring` uses vector instructions where a processor has none for SHA.
+    pub fn hasher() -> Context {
+        Context::new(&SHA256)
+    }
+}
+
+impl From<Context> for Digest {
+    fn from(hasher: Context) -> Digest {
+        Digest(hasher.finish().as_ref().try_into().expect("sha256 has 32 bytes"))
     }
 }
 

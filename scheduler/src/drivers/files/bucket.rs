@@ -47,7 +47,10 @@ impl Bucket {
 #[tonic::async_trait]
 impl Holder for Bucket {
     async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
-        let (received, key) = (self.folder.receive(name, parts).await?, self.key(name));
+        let (received, key) = (
+            self.folder.receive(name, parts).await?.written().await?,
+            self.key(name),
+        );
         s3(self.buckets.upload(&self.name, &key, &received.path)).await
     }
 

@@ -100,7 +100,7 @@ impl Holders for ConfiguredHolders {
     }
 
     async fn spool(&self, name: &Name) -> Result<Box<dyn Spool>, FileError> {
-        Ok(Box::new(self.folder.spool(name).await?))
+        Ok(Box::new(self.folder.spool(name)?))
     }
 
     async fn ask_leader(

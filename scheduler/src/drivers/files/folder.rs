@@ -1,15 +1,16 @@
 //! This server's copies of files: the folder `files` in its data directory. Start with [`Folder`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
-use std::io::{self, ErrorKind};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use rebound_service::backend::{Digest, FileError, Name, Parts, SHARDS, Spool};
-use tokio::io::AsyncWriteExt as _;
 
 use super::holder::Holder;
 use super::parts;
@@ -28,6 +29,8 @@ const CLIENTS_PERCENT: u64 = 90;
 const UPLOADS_PERCENT: u64 = 80;
 /// Every file counts as this many bytes more than it has, so that a quota also bounds the number of files.
 const FILE_OVERHEAD: u64 = 4 * 1024;
+/// Most parts of a file that wait to be written together.
+const WAITING_MAX: usize = 16;
 
 /// The files on this server's disk.
 pub struct Folder {
@@ -36,6 +39,8 @@ pub struct Folder {
     /// For each environment: the bytes of its files, with those that are still arriving. Held while a file is added or
     /// deleted, so that each is counted once.
     used: Mutex<BTreeMap<String, u64>>,
+    /// The folders whose own entries are known to be on the disk, up to the data directory.
+    durable: Mutex<BTreeSet<PathBuf>>,
 }
 
 /// A file that is not in the store yet. Dropping it deletes it.
@@ -45,6 +50,53 @@ pub(super) struct Received {
     pub path: PathBuf,
     /// The bytes that are counted for the file.
     counted: u64,
+    /// Parts that are not written yet: to wake a thread for each costs more than the write.
+    waiting: Vec<Bytes>,
+    file: Option<File>,
+}
+
+impl Received {
+    fn add(&mut self, part: Bytes) -> Result<(), FileError> {
+        self.folder.reserve(&self.name, part.len() as u64)?;
+        self.counted += part.len() as u64;
+        self.waiting.push(part);
+        Ok(())
+    }
+
+    /// Makes the file if need be, and writes what waits. Blocks.
+    fn write(&mut self) -> io::Result<&File> {
+        let mut file = match self.file.take() {
+            Some(file) => file,
+            None => {
+                make_parent(&self.path)?;
+                File::create_new(&self.path)?
+            }
+        };
+        self.waiting
+            .drain(..)
+            .try_for_each(|part| file.write_all(&part))?;
+        Ok(self.file.insert(file))
+    }
+
+    /// Likewise on another thread. If the caller leaves meanwhile, that thread deletes the file.
+    pub(super) async fn written(mut self) -> Result<Received, FileError> {
+        blocking(move || self.write().map(drop).map(|()| self)).await
+    }
+
+    /// Syncs the file, and moves it into the store. Blocks.
+    fn keep(mut self, path: &Path) -> io::Result<()> {
+        self.write()?.sync_all()?;
+        if make_parent(path)? {
+            // Somebody may have deleted a folder that was durable.
+            self.folder.durable().retain(|known| !path.starts_with(known));
+        }
+        let _used = self.folder.used();
+        let before = absent(std::fs::metadata(path))?;
+        std::fs::rename(&self.path, path)?;
+        // Dropping it then gives back the room of the copy that was there.
+        self.counted = before.map_or(Ok(0), |file| counted(&self.name, || Ok(file)))?;
+        Ok(())
+    }
 }
 
 impl Drop for Received {
@@ -55,33 +107,30 @@ impl Drop for Received {
     }
 }
 
-/// An uploaded photo that is still arriving.
-pub(super) struct Arriving {
-    file: std::fs::File,
-    received: Received,
+/// An uploaded photo that is still arriving; `None` after a write has failed.
+pub(super) struct Arriving(Option<Received>);
+
+impl Arriving {
+    fn take(&mut self) -> io::Result<Received> {
+        self.0
+            .take()
+            .ok_or_else(|| io::Error::other("a part of the photo was not written"))
+    }
 }
 
 #[tonic::async_trait]
 impl Spool for Arriving {
-    async fn write(&mut self, part: bytes::Bytes) -> Result<(), FileError> {
-        let Received {
-            folder,
-            name,
-            counted,
-            ..
-        } = &mut self.received;
-        let room = folder
-            .has_room(name, UPLOADS_PERCENT)
-            .and_then(|()| folder.reserve(name, part.len() as u64));
-        room.inspect_err(|why| super::failed("upload", name, why))?;
-        *counted += part.len() as u64;
-        // Tokio's own files would keep a buffer for each sender.
-        let mut file = self.file.try_clone()?;
-        blocking(move || io::Write::write_all(&mut file, &part)).await
+    async fn write(&mut self, part: Bytes) -> Result<(), FileError> {
+        let mut received = self.take()?;
+        let room = received.folder.has_room(&received.name, UPLOADS_PERCENT);
+        room.and_then(|()| received.add(part))
+            .inspect_err(|why| super::failed("upload", &received.name, why))?;
+        self.0 = Some(received.written().await?);
+        Ok(())
     }
 
-    async fn read(self: Box<Self>) -> Result<Vec<u8>, FileError> {
-        Ok(tokio::fs::read(&self.received.path).await?)
+    async fn read(mut self: Box<Self>) -> Result<Vec<u8>, FileError> {
+        blocking(move || std::fs::read(&self.take()?.path)).await
     }
 }
 
@@ -93,8 +142,8 @@ impl Folder {
         let mut used = BTreeMap::new();
         for shard in std::iter::once(None).chain((0..SHARDS).map(Some)) {
             for name in list(&root, shard)? {
-                let bytes = std::fs::metadata(root.join(name.path()))?.len();
-                *used.entry(name.environment).or_default() += bytes + FILE_OVERHEAD;
+                let bytes = counted(&name, || std::fs::metadata(root.join(name.path())))?;
+                *used.entry(name.environment).or_default() += bytes;
             }
         }
         telemetry::files_bytes(used.values().sum());
@@ -102,11 +151,16 @@ impl Folder {
             root,
             config: config.clone(),
             used: Mutex::new(used),
+            durable: Mutex::default(),
         })
     }
 
     fn used(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
         self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn durable(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
+        self.durable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts more bytes for an environment, if the quotas and the disk have room for them.
@@ -126,13 +180,7 @@ impl Folder {
 
     /// Fails if this share of a quota is used, or the disk is nearly full.
     fn has_room(&self, name: &Name, percent: u64) -> Result<(), FileError> {
-        disk_has(
-            self.root
-                .parent()
-                .filter(|_| !self.root.exists())
-                .unwrap_or(&self.root),
-            2 * FREE_BYTES_MIN,
-        )?;
+        disk_has(&self.root, 2 * FREE_BYTES_MIN)?;
         self.fits(&self.used(), name, 0, percent)
     }
 
@@ -162,78 +210,73 @@ impl Folder {
     }
 
     /// Names a temporary file, and counts it.
-    async fn expect(self: &Arc<Self>, name: &Name) -> Result<Received, FileError> {
-        let incoming = self.root.join(INCOMING);
-        tokio::fs::create_dir_all(&incoming).await?;
+    fn expect(self: &Arc<Self>, name: &Name) -> Result<Received, FileError> {
         self.reserve(name, FILE_OVERHEAD)?;
         Ok(Received {
             folder: self.clone(),
             name: name.clone(),
-            path: incoming.join(format!("{:032x}", rand::random::<u128>())),
+            path: self
+                .root
+                .join(INCOMING)
+                .join(format!("{:032x}", rand::random::<u128>())),
             counted: FILE_OVERHEAD,
+            waiting: Vec::new(),
+            file: None,
         })
     }
 
-    /// An empty temporary file for a photo of the environment of `name`.
-    pub(super) async fn spool(self: &Arc<Self>, name: &Name) -> Result<Arriving, FileError> {
+    /// A temporary file for a photo of the environment of `name`.
+    pub(super) fn spool(self: &Arc<Self>, name: &Name) -> Result<Arriving, FileError> {
         self.has_room(name, UPLOADS_PERCENT)?;
-        let received = self.expect(name).await?;
-        // If the caller leaves meanwhile, the thread drops `received` after it has made the file.
-        blocking(move || std::fs::File::create_new(&received.path).map(|file| Arriving { file, received }))
-            .await
+        Ok(Arriving(Some(self.expect(name)?)))
     }
 
-    /// Writes content to a temporary file, and verifies it.
+    /// Takes content for a temporary file, and verifies it. Its last parts are not written yet.
     pub(super) async fn receive(self: &Arc<Self>, name: &Name, parts: Parts) -> Result<Received, FileError> {
-        let mut received = self.expect(name).await?;
-        let mut file = tokio::fs::File::create_new(&received.path).await?;
-        let mut parts = parts::verified(name.digest, parts);
+        let (mut received, mut parts) = (self.expect(name)?, parts::verified(name.digest, parts));
         while let Some(part) = parts.try_next().await? {
-            self.reserve(name, part.len() as u64)?;
-            received.counted += part.len() as u64;
-            file.write_all(&part).await?;
+            received.add(part)?;
+            if received.counted > parts::WHOLE_BYTES_MAX as u64 || received.waiting.len() == WAITING_MAX {
+                received = received.written().await?;
+            }
         }
-        file.flush().await?;
         Ok(received)
     }
 
     /// Stores a file, and returns when it is synced to the disk. Unless it `replaces` a copy, it leaves one as it is.
     async fn store(self: &Arc<Self>, name: &Name, parts: Parts, replaces: bool) -> Result<(), FileError> {
-        let path = self.root.join(name.path());
-        if replaces || !tokio::fs::try_exists(&path).await? {
-            let received = self.receive(name, parts).await?;
-            let path = path.clone();
-            blocking(move || {
-                // Move all of it here, so that it is dropped only when this has ended.
-                let mut received = received;
-                std::fs::File::open(&received.path)?.sync_all()?;
-                std::fs::create_dir_all(path.parent().unwrap_or(&path))?;
-                let _used = received.folder.used();
-                let before = absent(std::fs::metadata(&path))?;
-                std::fs::rename(&received.path, &path)?;
-                // Dropping it then gives back the room of the copy that was there.
-                received.counted = before.map_or(0, |file| file.len() + FILE_OVERHEAD);
-                Ok(())
-            })
-            .await?;
-        }
-        // Sync all folders from the file's up to the data directory: each may have a new entry. Do it for an existing
-        // file too, because another call may just have added it.
-        let folders = name.path().split('/').count() + 1;
-        let sync = move || {
-            path.ancestors()
-                .skip(1)
-                .take(folders)
-                .try_for_each(|dir| std::fs::File::open(dir)?.sync_all())
+        let (folder, path) = (self.clone(), self.root.join(name.path()));
+        // Each upload has a new name.
+        let is_wanted = replaces || name.upload.is_some() || !tokio::fs::try_exists(&path).await?;
+        let received = if is_wanted {
+            Some(self.receive(name, parts).await?)
+        } else {
+            None
         };
-        blocking(sync).await
+        blocking(move || {
+            received.map_or(Ok(()), |received| received.keep(&path))?;
+            // Also for an existing file: another call may just have added it.
+            folder.sync_entry(&path)
+        })
+        .await
+    }
+
+    /// Syncs the folder of this file or folder, and the first time those above it, up to the data directory. Blocks.
+    fn sync_entry(&self, path: &Path) -> io::Result<()> {
+        let parent = path.parent().unwrap_or(path);
+        File::open(parent)?.sync_all()?;
+        if path != self.root && !self.durable().contains(parent) {
+            self.sync_entry(parent)?;
+            self.durable().insert(parent.to_owned());
+        }
+        Ok(())
     }
 
     fn delete_one(&self, name: &Name) -> io::Result<()> {
         let (path, mut used) = (self.root.join(name.path()), self.used());
         if let Some(file) = absent(std::fs::metadata(&path))? {
             std::fs::remove_file(&path)?;
-            release(&mut used, name, file.len() + FILE_OVERHEAD);
+            release(&mut used, name, counted(name, || Ok(file))?);
         }
         Ok(())
     }
@@ -250,8 +293,16 @@ impl Holder for Arc<Folder> {
     }
 
     async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError> {
-        let file = tokio::fs::File::open(self.root.join(name.path())).await;
-        Ok(absent(file)?.map(parts::of_reader))
+        let path = self.root.join(name.path());
+        let read = |mut file: File| {
+            if file.metadata()?.len() > parts::WHOLE_BYTES_MAX as u64 {
+                return Ok(parts::of_reader(tokio::fs::File::from_std(file)));
+            }
+            let mut content = Vec::new();
+            file.read_to_end(&mut content)?;
+            Ok(parts::of_bytes(content.into()))
+        };
+        blocking(move || absent(File::open(path))?.map(read).transpose()).await
     }
 
     async fn missing(&self, mut names: Vec<Name>) -> Result<Vec<Name>, FileError> {
@@ -278,6 +329,15 @@ impl std::fmt::Display for Folder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("this server")
     }
+}
+
+/// The bytes that a stored file counts as. An upload's name has its length, so a start need not look at millions of files.
+fn counted(name: &Name, file: impl FnOnce() -> io::Result<std::fs::Metadata>) -> io::Result<u64> {
+    let bytes = match name.upload {
+        Some(upload) => upload.bytes.into(),
+        None => file()?.len(),
+    };
+    Ok(bytes + FILE_OVERHEAD)
 }
 
 fn release(used: &mut BTreeMap<String, u64>, name: &Name, bytes: u64) {
@@ -308,6 +368,12 @@ fn list(root: &Path, shard: Option<u32>) -> io::Result<Vec<Name>> {
     Ok(names)
 }
 
+/// Makes the folder for a file. Returns false if it was there.
+fn make_parent(path: &Path) -> io::Result<bool> {
+    let missing = path.parent().filter(|parent| !parent.is_dir());
+    missing.map_or(Ok(false), |parent| std::fs::create_dir_all(parent).map(|()| true))
+}
+
 /// Turns "not found" into `None`.
 pub(crate) fn absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -324,9 +390,9 @@ async fn blocking<T: Send + 'static>(
         .map_err(io::Error::other)??)
 }
 
-/// Fails unless the disk with this path has at least `bytes` free.
+/// Fails unless the disk with this path has at least `bytes` free. The path need not exist yet.
 fn disk_has(path: &Path, bytes: u64) -> Result<(), FileError> {
-    if free_bytes(path)? < bytes {
+    if free_bytes(path).or_else(|error| path.parent().map_or(Err(error), free_bytes))? < bytes {
         let mib = bytes >> 20;
         return Err(FileError::Full(format!(
             "the server's disk has less than {mib} MiB free"
@@ -351,8 +417,6 @@ pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
     use crate::drivers::files::Verified;
 
@@ -411,7 +475,7 @@ mod tests {
         let folder = open(dir.path());
         let name = put(&folder, "north", 1).await.unwrap();
         let (before, part) = (folder.used().clone(), Bytes::from(vec![0; 150 * 1024]));
-        let mut spool = folder.spool(&name).await.unwrap();
+        let mut spool = folder.spool(&name).unwrap();
         spool.write(part.clone()).await.unwrap();
         assert!(matches!(spool.write(part).await, Err(FileError::Full(_))));
         folder.has_room_for_clients(&name).unwrap();

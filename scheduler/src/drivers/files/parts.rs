@@ -6,19 +6,22 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::StreamExt as _;
 use futures_util::stream::try_unfold;
-use sha2::{Digest as _, Sha256};
+use ring::digest::Context;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use rebound_service::backend::{Digest, FILE_BYTES_MAX, FileError, Parts};
 
 /// Length of the parts that this server sends, in bytes.
 const PART_BYTES: usize = 256 * 1024;
+/// A file of up to this many bytes, such as a usual photo, is read, written and copied in one piece.
+pub(super) const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 /// Longest wait for the next part of a file.
 const PART_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Content that is in memory.
 pub(super) fn of_bytes(content: bytes::Bytes) -> Parts {
-    futures_util::stream::iter([Ok(content)]).boxed()
+    let parts = content.chunks(PART_BYTES).map(|part| Ok(content.slice_ref(part)));
+    futures_util::stream::iter(Vec::from_iter(parts)).boxed()
 }
 
 /// Content that is read from a disk or from S3.
@@ -34,11 +37,11 @@ pub(super) fn of_reader(reader: impl AsyncRead + Send + Unpin + 'static) -> Part
 
 /// The same content. The stream ends with an error if it stalls, is too long, or does not have this digest.
 pub(super) fn verified(digest: Digest, parts: Parts) -> Parts {
-    let next = move |(mut parts, mut hash, bytes): (Parts, Sha256, u64)| async move {
+    let next = move |(mut parts, mut hash, bytes): (Parts, Context, u64)| async move {
         let part = tokio::time::timeout(PART_TIMEOUT, parts.next()).await;
         let stalled = |_| FileError::Unavailable(format!("no part of the file came for {PART_TIMEOUT:?}"));
         let Some(part) = part.map_err(stalled)?.transpose()? else {
-            let is_right = Digest(hash.finalize().into()) == digest;
+            let is_right = Digest::from(hash) == digest;
             return if is_right {
                 Ok(None)
             } else {
@@ -54,5 +57,5 @@ pub(super) fn verified(digest: Digest, parts: Parts) -> Parts {
         hash.update(&part);
         Ok(Some((part, (parts, hash, bytes))))
     };
-    try_unfold((parts, Sha256::new(), 0), next).boxed()
+    try_unfold((parts, Digest::hasher(), 0), next).boxed()
 }

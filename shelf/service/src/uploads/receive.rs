@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream::{BoxStream, iter};
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::TryStreamExt as _;
+use futures_util::stream::BoxStream;
 use rebound_core::query::{GetUploadUsage, UploadUsage};
 use rebound_core::reply::CommandError;
 use rebound_core::state::uploads::{UploadId, UploadedFile};
@@ -16,7 +16,6 @@ use rebound_proto::{UPLOAD_FORMAT_FIELD, v1};
 use rebound_service::backend::{Consistency, Digest, Name, Spool};
 use rebound_service::{ApiError, CallContext, ErrorCode};
 use rebound_strip::{Format, HEAD_BYTES};
-use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
 use crate::service::ShelfService;
@@ -29,8 +28,6 @@ const PHOTO_TIMEOUT: Duration = Duration::from_secs(11 * 60);
 const SHARE_BYTES_MIN: u32 = BUDGET_BYTES / 16;
 /// Longest wait for a share of the budget.
 const BUDGET_TIMEOUT: Duration = Duration::from_secs(30);
-/// Length of the parts in which a stripped photo is written, in bytes.
-const PART_BYTES: usize = 256 * 1024;
 
 /// The messages of an upload, as they arrive.
 pub type Incoming = BoxStream<'static, Result<v1::StoreUploadRequest, ApiError>>;
@@ -88,7 +85,7 @@ pub(super) async fn store(
     if !message.compare_only {
         spool = Some(service.files.spool(call.environment()).await?);
     }
-    let (mut hash, mut head, mut bytes) = (Sha256::new(), Vec::new(), 0);
+    let (mut hash, mut head, mut bytes) = (Digest::hasher(), Vec::new(), 0);
     loop {
         bytes += message.content.len() as u64;
         check_length(bytes)?;
@@ -97,7 +94,7 @@ pub(super) async fn store(
             Format::of(&head).map_err(refuse)?;
         }
         hash.update(&message.content);
-        if let Some(spool) = &mut spool {
+        if let Some(spool) = spool.as_mut().filter(|_| !message.content.is_empty()) {
             spool.write(std::mem::take(&mut message.content)).await?;
         }
         if message.last {
@@ -105,11 +102,14 @@ pub(super) async fn store(
         }
         message = next(&mut messages, until).await?;
     }
+    let digest = Digest::from(hash);
     let file = match spool {
-        Some(spool) => strip_and_put(service, call, spool, bytes as u32).await?.key(),
+        Some(spool) => strip_and_put(service, call, spool, bytes as u32, digest)
+            .await?
+            .key(),
         None => String::new(),
     };
-    let fingerprint = Bytes::copy_from_slice(&fingerprint(Digest(hash.finalize().into())));
+    let fingerprint = Bytes::copy_from_slice(&fingerprint(digest));
     Ok(v1::UploadReceipt { fingerprint, file })
 }
 
@@ -130,6 +130,7 @@ async fn strip_and_put(
     call: &CallContext,
     spool: Box<dyn Spool>,
     bytes: u32,
+    digest: Digest,
 ) -> Result<Name, ApiError> {
     let share = service
         .strip_budget
@@ -145,7 +146,13 @@ async fn strip_and_put(
     // The thread goes on if the caller leaves, so it must hold the share.
     let stripped = service.threads.run(move || {
         let stripped = rebound_strip::strip(&sent)?;
-        Ok((Digest::of(&stripped), Bytes::from(stripped), share))
+        // A photo that a page has shrunk has no metadata.
+        let digest = if stripped == sent {
+            digest
+        } else {
+            Digest::of(&stripped)
+        };
+        Ok((digest, Bytes::from(stripped.into_boxed_slice()), share))
     });
     let (digest, content, _share) = stripped.await?.map_err(refuse)?;
     let (usage, _) = service
@@ -159,10 +166,6 @@ async fn strip_and_put(
         bytes: content.len() as u32,
     };
     let name = Name::of_upload(call.environment(), UploadedFile { id, digest: digest.0 })?;
-    let parts: Vec<_> = content
-        .chunks(PART_BYTES)
-        .map(|part| Ok(content.slice_ref(part)))
-        .collect();
-    service.files.put_upload(&name, iter(parts).boxed()).await?;
+    service.files.put_upload(&name, content).await?;
     Ok(name)
 }
