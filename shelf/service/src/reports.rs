@@ -20,7 +20,7 @@ use crate::answers::all_answers;
 use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
 use crate::pictures::Pictures;
-use crate::results::{add_photos, with_outcome};
+use crate::results::{photos_of, with_outcome};
 use crate::revisions::{Made, Revisions};
 use crate::threads::Threads;
 
@@ -109,7 +109,10 @@ impl Reports {
             Step::Compute(catalogue, then) => (Some(catalogue), then),
             Step::Amend(then) => (None, then),
         };
-        let (count, answers) = all_answers(&self.documents, environment, id).await?;
+        let (count, answers) = match view.answered {
+            0 => Default::default(),
+            _ => all_answers(&self.documents, environment, id).await?,
+        };
         let mut report = if let Some(catalogue) = catalogue {
             self.compute(environment, view, catalogue, answers).await?
         } else {
@@ -136,15 +139,12 @@ impl Reports {
         catalogue: u64,
         answers: Vec<Answer>,
     ) -> Result<Report, NodeError> {
-        let mut photos = Vec::new();
-        for job in &view.jobs {
-            add_photos(&self.documents, environment, job, &mut photos).await?;
-        }
         let index = self.catalogues.index(environment, catalogue).await?;
         let replacement =
             |job: &JobView| Some((job.id.0, label(&job.job.labels, REPLACES_LABEL)?.to_owned()));
         let (record, state) = (&view.row.record, view.row.state);
-        let (taught, last) = tokio::join!(
+        let (photos, taught, last) = tokio::join!(
+            photos_of(&self.documents, environment, &view.jobs),
             self.pictures.taught_before(environment, view),
             self.last_range(environment, view)
         );
@@ -164,7 +164,7 @@ impl Reports {
             last: unless_damaged(last)?,
             answers,
         };
-        let ids = photos::PhotoIds::of(&view.jobs);
+        let (photos, ids) = (photos?, photos::PhotoIds::of(&view.jobs));
         let compute = move || {
             visit.photos = photos.into_iter().map(with_outcome).collect();
             let basis = Basis {

@@ -1,5 +1,6 @@
 //! Reads the photos of jobs, and what the recogniser saw on them.
 
+use futures_util::future::try_join_all;
 use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_core::query::{GetPhotos, GetResults, JobView};
 use rebound_core::records::ResultRecord;
@@ -10,14 +11,32 @@ use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Confirmed, Outcome, Photo};
 use rebound_text::hide_signature;
 
-/// Adds the photos of a job, each with its result if it has one. The results are not parsed yet.
-pub async fn add_photos(
+/// How many jobs are read at once. Such reads share one question to the majority.
+const JOBS_AT_ONCE: usize = 16;
+
+/// Photos, each with its result if it has one. The results are not parsed yet.
+type Photos = Vec<(Photo, Option<ResultRecord>)>;
+
+/// The photos of all these jobs.
+pub async fn photos_of(
+    documents: &DocumentStore,
+    environment: &str,
+    jobs: &[JobView],
+) -> Result<Photos, NodeError> {
+    let mut all = Vec::new();
+    for some in jobs.chunks(JOBS_AT_ONCE) {
+        let reads = some.iter().map(|job| photos_of_job(documents, environment, job));
+        all.extend(try_join_all(reads).await?.into_iter().flatten());
+    }
+    Ok(all)
+}
+
+async fn photos_of_job(
     documents: &DocumentStore,
     environment: &str,
     job: &JobView,
-    photos: &mut Vec<(Photo, Option<ResultRecord>)>,
-) -> Result<(), NodeError> {
-    let (id, begin) = (job.id, photos.len());
+) -> Result<Photos, NodeError> {
+    let (id, mut photos) = (job.id, Vec::new());
     let mut next = Some(0);
     while let Some(first) = next {
         let query = GetResults {
@@ -32,12 +51,11 @@ pub async fn add_photos(
         photos.extend(results.into_iter().map(read));
         next = more.filter(|more| *more > first);
     }
-    if (photos.len() - begin) as u64 == job.job.tasks {
-        return Ok(());
+    if photos.len() as u64 == job.job.tasks {
+        return Ok(photos);
     }
     // Also add the photos without a result: as waiting if the job is still running, else as cancelled.
-    let known: std::collections::BTreeSet<u64> =
-        photos[begin..].iter().map(|(photo, _)| photo.task).collect();
+    let known: std::collections::BTreeSet<u64> = photos.iter().map(|(photo, _)| photo.task).collect();
     let mut task = 0;
     while task < job.job.tasks {
         let PhotoList { first, photos: list } =
@@ -53,7 +71,7 @@ pub async fn add_photos(
         photos.extend(missing.map(|(task, uri)| (photo(id, task, uri, outcome.clone()), None)));
         task = (first + list.len()).max(task + 1);
     }
-    Ok(())
+    Ok(photos)
 }
 
 /// What the recogniser saw on a photo: nothing, if its result is deleted or unusable.

@@ -35,7 +35,8 @@ impl Threads {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, RequestError> {
-        let _turn = self.turns.acquire().await;
-        self.run(work).await
+        // The work holds the turn, or callers who leave and ask again would pile it up.
+        let turn = self.turns.clone().acquire_owned().await;
+        self.run(move || (work(), turn).0).await
     }
 }

@@ -37,8 +37,10 @@ pub struct Index {
     titles_with: Lists,
     /// The numbers under the barcodes, each with its index into [`Catalogue::products`]. Sorted.
     barcodes: Vec<(u64, u32)>,
-    /// How many products each category has.
-    categories: BTreeMap<String, u32>,
+    /// For each category: indexes into [`Catalogue::products`].
+    categories: BTreeMap<String, Vec<u32>>,
+    /// How many products have a picture.
+    pub(crate) pictured: usize,
     kin: kin::Kin,
 }
 
@@ -105,16 +107,24 @@ impl Index {
         }
         let titles_with = Lists::new(contained, dictionary.len());
         let marks_with = rarest(&marks, dictionary.len());
-        let (mut barcodes, mut categories) = (Vec::new(), BTreeMap::new());
+        let (mut barcodes, mut categories) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for (number, product) in (0..).zip(&catalogue.products) {
             barcodes.extend(product.gtin.parse().ok().map(|gtin: u64| (gtin, number)));
-            *categories.entry(product.category.clone()).or_default() += 1;
+            categories
+                .entry(product.category.clone())
+                .or_default()
+                .push(number);
         }
         barcodes.sort_unstable();
         Index {
             kin: kin::Kin::of(&catalogue),
             barcodes,
             categories,
+            pictured: catalogue
+                .products
+                .iter()
+                .filter(|one| !one.pictures.is_empty())
+                .count(),
             catalogue,
             dictionary,
             marks,
@@ -131,8 +141,23 @@ impl Index {
 
     /// The fraction of the catalogue's products that are in this category.
     pub(crate) fn share_of(&self, category: &str) -> f64 {
-        let products = self.categories.get(category).copied().unwrap_or(0);
-        f64::from(products) / self.catalogue.products.len().max(1) as f64
+        let products = self.categories.get(category).map_or(0, Vec::len);
+        products as f64 / self.catalogue.products.len().max(1) as f64
+    }
+
+    /// The products of these categories, in the catalogue's order.
+    pub(crate) fn products_of<'a>(&self, categories: impl IntoIterator<Item = &'a str>) -> Vec<&Product> {
+        let mut numbers = Vec::from_iter(
+            categories
+                .into_iter()
+                .filter_map(|name| self.categories.get(name))
+                .flatten(),
+        );
+        numbers.sort();
+        numbers
+            .into_iter()
+            .map(|number| &self.catalogue.products[*number as usize])
+            .collect()
     }
 
     /// Looks up the terms of a line of text.

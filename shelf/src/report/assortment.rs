@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::{self, Catalogue};
+use crate::read::Index;
 use crate::visit::Verdict;
 
 use super::rules::Rules;
@@ -57,7 +58,8 @@ impl Presence {
 impl Report {
     /// Fills in [`Report::assortment`] and [`Report::sales_region`] from the findings. `is_own_catalogue` is false if
     /// the report was made with another catalogue, whose must-stock products may have been others.
-    pub fn add_assortment(&mut self, catalogue: &Catalogue, is_own_catalogue: bool) {
+    pub fn add_assortment(&mut self, index: &Index, is_own_catalogue: bool) {
+        let catalogue = index.catalogue();
         let unlisted = catalogue::Store {
             store: self.store.store.clone(),
             ..Default::default()
@@ -78,7 +80,7 @@ impl Report {
 
         // Each step knows better than the one before.
         let mut all: BTreeMap<&str, Presence> = BTreeMap::new();
-        all.extend(self.sought(catalogue).map(|sku| (sku, Presence::NotSeen)));
+        all.extend(self.sought(index).map(|sku| (sku, Presence::NotSeen)));
         let without_finding = if is_own_catalogue {
             Presence::Present
         } else {
@@ -159,14 +161,11 @@ impl Report {
     }
 
     /// The own products of the categories that were photographed. None while photos are lacking or must be taken again.
-    fn sought<'a>(&self, catalogue: &'a Catalogue) -> impl Iterator<Item = &'a str> {
+    fn sought<'a>(&self, index: &'a Index) -> impl Iterator<Item = &'a str> {
         let is_whole = self.complete && self.retakes.iter().all(|retake| retake.answer.is_some());
         let categories = self.shares.iter().map(|share| share.category.as_str());
         let categories: BTreeSet<&str> = categories.filter(|name| is_whole && !name.is_empty()).collect();
-        let sought = catalogue
-            .products
-            .iter()
-            .filter(move |one| one.own && categories.contains(one.category.as_str()));
+        let sought = index.products_of(categories).into_iter().filter(|one| one.own);
         sought.map(|one| one.sku.as_str()).take(NOT_SEEN_MAX)
     }
 }

@@ -139,7 +139,7 @@ impl Report {
                 .collect(),
         };
         report.products = products::mentioned(&report, catalogue);
-        report.add_assortment(catalogue, true);
+        report.add_assortment(basis.index, true);
         report.all_checked = report.has_checked_all();
         report
     }

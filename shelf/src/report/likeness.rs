@@ -7,7 +7,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::catalogue::Catalogue;
 use crate::naming::verdict::NAMED;
 use crate::read::Index;
 use crate::shelf::{Candidate, Facing, Shelf};
@@ -57,7 +56,7 @@ impl Likeness {
         rules: &Rules,
         last: &BTreeMap<String, bool>,
     ) -> Likeness {
-        let prior = prior(index.catalogue(), rules);
+        let prior = prior(index, rules);
         let families: BTreeSet<_> = rules.must_stock.keys().map(|sku| index.family(sku)).collect();
         let prior = |sku: &str| {
             if families.contains(&index.family(sku)) {
@@ -123,13 +122,13 @@ impl Likeness {
 }
 
 /// The factor for the odds of must-stock products: from 1 to [`PRIOR_MOST`].
-fn prior(catalogue: &Catalogue, rules: &Rules) -> f64 {
-    let pictured = catalogue.products.iter().filter(|one| !one.pictures.is_empty());
-    let (listed, all) = pictured.fold((0, 0), |(listed, all), product| {
-        let is_listed = rules.must_stock.contains_key(product.sku.as_str());
-        (listed + u32::from(is_listed), all + 1)
-    });
-    (f64::from(all) / f64::from(listed.max(1))).clamp(1.0, PRIOR_MOST)
+fn prior(index: &Index, rules: &Rules) -> f64 {
+    let listed = rules
+        .must_stock
+        .keys()
+        .filter_map(|sku| index.catalogue().product(sku));
+    let listed = listed.filter(|one| !one.pictures.is_empty()).count();
+    (index.pictured as f64 / listed.max(1) as f64).clamp(1.0, PRIOR_MOST)
 }
 
 /// Multiplies the odds of each of a pack's candidates by its factor.

@@ -13,7 +13,7 @@ use rebound_insight::{Builder, Day, InsightError, Table, export, files_to_merge}
 use rebound_service::backend::NodeError;
 use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, ErrorCode};
-use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::read::Index;
 use rebound_shelf::report::Report;
 use tokio::time::Instant;
 
@@ -35,7 +35,7 @@ struct Known {
     revision: u64,
     /// False if that revision is deleted or damaged, and this is the newest.
     is_own: bool,
-    catalogue: Arc<Catalogue>,
+    catalogue: Arc<Index>,
 }
 
 impl Facts {
@@ -198,7 +198,9 @@ impl Facts {
         Ok(Known {
             revision,
             is_own,
-            catalogue: Arc::new(found.unwrap_or_default()),
+            catalogue: self
+                .compute(|| Ok(Index::new(found.unwrap_or_default()).into()))
+                .await?,
         })
     }
 
