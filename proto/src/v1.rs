@@ -9971,6 +9971,9 @@ pub struct WatchVisitRequest {
     /// The `version` of the last reply; 0: answer at once.
     #[prost(uint64, tag = "3")]
     pub seen: u64,
+    /// True: changes end the wait only once the visit is complete or partial.
+    #[prost(bool, tag = "4")]
+    pub until_finished: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetVisitRequest {

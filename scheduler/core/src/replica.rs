@@ -25,6 +25,7 @@ use crate::types::*;
 use crate::version::{Build, OtherVersion};
 
 mod addresses;
+mod catch_up;
 mod checks;
 mod clock;
 mod cloud;
@@ -60,7 +61,7 @@ pub use crate::leader::Outlook;
 pub use crate::leader::refusals::Refusals;
 pub use crate::request::{Answer, ClientRequest, Mismatch, Request};
 pub use effects::{Desired, DesiredRun};
-pub use io::{DocumentTask, Input, Output, Persist, SendSnapshot, WorkerMessage};
+pub use io::{DocumentTask, Input, MissedEntries, Output, Persist, SendSnapshot, WorkerMessage};
 pub use parse::{
     Promise, changes_members, decode_entry, describe_message, encode_entry, entry_version, is_append,
     parse_hard_state, parse_log_entry, parse_promise,
@@ -109,6 +110,8 @@ pub struct Config {
     /// When this many applied entries are in the log, the older half of them is deleted. The others are kept for
     /// followers that lag.
     pub log_keep: u64,
+    /// True if the caller answers [`Output::missed`]. Otherwise a follower that needs cut entries gets a snapshot.
+    pub has_archive: bool,
     /// The first settings of a new cluster. An existing cluster has its settings in the log.
     pub settings: Settings,
     /// Limits of the placement policy.
@@ -143,6 +146,7 @@ impl Config {
             cluster,
             election: Election::Random,
             log_keep: LOG_KEEP_ENTRIES,
+            has_archive: false,
             settings: Settings::default(),
             placement: PlacementLimits::default(),
             limits: Limits::default(),
@@ -219,6 +223,9 @@ pub struct Replica {
     next_persist: PersistId,
     incoming: Option<Box<State>>,
     snapshots_out: BTreeMap<ReplicaId, Sending>,
+    /// For each follower and the entry after which it needs cut ones: when they were first sent, and when they are
+    /// sent again, by `elapsed`.
+    catching_up: BTreeMap<(ReplicaId, Index), (u64, u64)>,
     /// The incarnation (the number of the data directory) with which each other server first connected since this
     /// replica started.
     met: BTreeMap<ReplicaId, u64>,
@@ -289,6 +296,7 @@ impl Replica {
             });
         }
         log.applied = (applied, state.meta().applied_term);
+        log.snapshots_for = config.has_archive.then(Default::default);
         let raft = RawNode::new(
             &raft_config(&config, applied),
             log,
@@ -316,6 +324,7 @@ impl Replica {
             next_persist: PersistId(1),
             incoming: None,
             snapshots_out: BTreeMap::new(),
+            catching_up: BTreeMap::new(),
             met: BTreeMap::new(),
             refused_peers: BTreeMap::new(),
             builds: BTreeMap::new(),
@@ -365,6 +374,7 @@ impl Replica {
             };
         }
         self.freshen();
+        self.catch_up(&mut out);
         self.watch_transfer(&mut out);
         self.expire_requests(&mut out);
         self.issue_calls(&mut out);
@@ -423,6 +433,7 @@ impl Replica {
                 wall,
             } => self.on_peer_hello(id, incarnation, build, wall),
             Input::LookedUp(id, found) => self.looked_up(id, found, out),
+            Input::Missed(missed, found) => self.send_missed(missed, &found, out),
             Input::Resign => self.resign(),
             Input::Market(market) => self.on_market(market),
             Input::Billed(hours) => self.billed(hours),

@@ -29,6 +29,7 @@ fn watch(stage: &mut Stage, seen: u64) -> RequestId {
     let request = Request::read(WatchVisit {
         id: "a1".into(),
         seen,
+        until_finished: false,
     });
     let asked = stage.ask(stage.leader().unwrap(), "", "default", SECOND, request);
     stage.settle();

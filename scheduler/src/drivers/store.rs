@@ -59,7 +59,7 @@ const KEPT: &str = "kept";
 const STATE_B: &str = "state-b";
 /// Column family of kept records, second generation; see [`generations`].
 const KEPT_B: &str = "kept-b";
-/// Column family of the entries that were cut from the log, if the configuration says to keep them.
+/// Column family of the entries that were cut from the log: all of them, or the [`backlog`].
 pub const ARCHIVE: &str = "archive";
 
 /// Size in bytes at which a batch that moves log entries to the archive is complete; the last entry may exceed it.
@@ -127,9 +127,7 @@ pub struct Store {
     disk: Arc<Disk>,
     identity: Identity,
     sync_mark: SyncMark,
-    /// Whether log entries move to the archive when they are cut from the log.
-    archive: bool,
-    /// Set if the archive keeps only its newest entries.
+    /// Bounds the archive; `None`: it keeps all entries that are cut from the log.
     backlog: Option<backlog::Backlog>,
     /// Index and term of the last entry that was cut from the log, or replaced by an installed snapshot.
     compacted: (Index, Term),
@@ -212,11 +210,10 @@ impl Store {
             open: watch::Sender::new(()),
         });
         Ok(Store {
+            backlog: (!archive).then(|| backlog::Backlog::of(&disk, compacted.0)),
             disk,
             identity,
             sync_mark,
-            archive,
-            backlog: None,
             compacted,
             last: compacted.0,
         })
@@ -370,7 +367,11 @@ impl Store {
 
     /// Cuts the log up to an applied entry. If entries are archived, this takes several batches, so that none is large.
     fn cut_log(&mut self, (index, term): (Index, Term)) {
-        if !self.archive {
+        if self
+            .backlog
+            .as_ref()
+            .is_some_and(|backlog| backlog.bytes_max(&self.disk) == 0)
+        {
             let mut batch = WriteBatch::default();
             let end = (index + 1).to_be_bytes();
             batch.delete_range_cf(family(&self.disk.db, LOG), &0u64.to_be_bytes()[..], &end[..]);

@@ -48,6 +48,7 @@ impl Node {
             document_tasks,
             calls,
             lookups,
+            missed,
         } = out;
         if let Some(halt) = halt {
             return self.roster.outgrow(halt.to_string());
@@ -78,6 +79,19 @@ impl Node {
                     control.send(Input::LookedUp(id, reader.map(|reader| reader.look_up(&lookup))).into());
             };
             self.read(lane, Box::new(read));
+        }
+        for missed in missed {
+            let control = self.control.clone();
+            let read = move |reader: Option<&Reader>| {
+                let Some(reader) = reader else { return };
+                let found = if reader.prefers_snapshots() {
+                    Vec::new()
+                } else {
+                    reader.missed(missed)
+                };
+                let _ = control.send(Input::Missed(missed, found).into());
+            };
+            self.read(Lane::Answers, Box::new(read));
         }
         for (worker, desired) in desired {
             self.send_desired(worker, desired);

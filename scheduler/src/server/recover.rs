@@ -42,6 +42,7 @@ pub(super) fn recover(
     let own = ReplicaConfig {
         new_addresses: moved.clone(),
         log_keep: config.log.keep,
+        has_archive: true,
         clock_rate: clock.rate(),
         hours: config.sleep.as_ref().map(|sleep| sleep.hours()),
         own_machines: config.cloud.identity.is_some(),

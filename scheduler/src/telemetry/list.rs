@@ -288,6 +288,8 @@ pub const GROUPS: &[Group] = groups! {
         Histogram rebound_store_write_seconds [synced];
         /// RocksDB's memory, by use
         Gauge rebound_store_memory_bytes [of];
+        /// Visits that have left memory, and lie only on disk
+        Gauge rebound_past_visits;
         /// How much of the file store's `quota_mib` this server uses
         Gauge rebound_files_bytes;
         /// Failures of the file store: `full`, `unavailable`, `damaged`, `sweep`. The log says why

@@ -40,6 +40,7 @@ pub const BRANCHES: &[&str] = &[
     "full disks met",
     "slow syncs",
     "servers' clocks drift",
+    "cut entries sent",
     "snapshots sent",
     "snapshots received",
     "snapshots installed",

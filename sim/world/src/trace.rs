@@ -77,6 +77,7 @@ fn columns(event: &SimEvent) -> (String, &'static str, String) {
             format!("{} runs from index {}", plan.assign.len(), plan.at),
         ),
         LookUp { server, id, .. } => (s(server), "lookup", id.to_string()),
+        ReadMissed { server, missed, .. } => (s(server), "archive", format!("{missed:?}")),
         Resend(report) => (
             s(&report.server),
             "resend",

@@ -159,6 +159,7 @@ impl World {
             let mut config = Config::new(*id, founders.clone(), ClusterId("sim".into()));
             config.election = Election::Seeded(seed);
             config.log_keep = faults.log_keep();
+            config.has_archive = root.branch("archives").chance(400_000);
             config.settings = faults.settings();
             // Compute the state's digest after every entry, so that servers that have applied the same entries can be
             // compared. A seed with extreme limits may draw another interval.

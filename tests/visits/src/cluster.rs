@@ -26,6 +26,8 @@ pub struct Setup {
     pub has_bucket: bool,
     pub has_backups: bool,
     pub log_keep: u64,
+    /// Followers get cut entries, as beside a large history, and no snapshots.
+    pub has_archive: bool,
 }
 
 impl Setup {
@@ -34,6 +36,7 @@ impl Setup {
         has_bucket: false,
         has_backups: false,
         log_keep: LOG_KEEP_ENTRIES,
+        has_archive: false,
     };
     pub const ONE: Setup = Setup {
         servers: 1,

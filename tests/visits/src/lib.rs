@@ -23,6 +23,7 @@ mod reps;
 mod shop;
 
 // The tests.
+mod costs;
 mod refusals;
 mod seeds;
 mod steps;

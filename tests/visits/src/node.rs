@@ -20,6 +20,7 @@ use rebound_service::backend::{self, Backup, Loader, NodeStatus, Origin, ReportW
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::cluster::Machines;
+use crate::costs::{Cost, count, count_writes};
 use crate::device::{Device, Trouble};
 use crate::process::Process;
 use crate::world::{draw, note, now, wait};
@@ -164,6 +165,7 @@ impl Driver {
                 Event::Input(input) => inputs.push(*input),
                 Event::Request(origin, request, waiter) => {
                     let id = ids.next().unwrap();
+                    count(Cost::Requests, 1);
                     self.waiters.insert(id, waiter);
                     inputs.push(Input::Client(Box::new(ClientRequest {
                         id,
@@ -225,6 +227,7 @@ impl Driver {
         if let Some(mut order) = out.persist {
             // No machine loses power here. The fault simulator does that.
             order.sync = false;
+            count_writes(&order);
             self.store.lock().unwrap().write(&order, staged);
             out.send.append(&mut order.sends_after);
             if order.id != PersistId(0) {
@@ -240,6 +243,10 @@ impl Driver {
         for (id, lookup) in out.lookups {
             note("past visits are looked up", id);
             node.send(Input::LookedUp(id, Some(node.reader.look_up(&lookup))));
+        }
+        for missed in out.missed {
+            note("a follower catches up", missed.after);
+            node.send(Input::Missed(missed, node.reader.missed(missed)));
         }
         for (id, answer) in out.replies {
             if matches!(answer, Ok(Answer::Welcome { .. })) {

@@ -111,6 +111,7 @@ async fn in_storm(seed: u64) -> Reports {
         has_bucket: chance(40),
         has_backups: true,
         log_keep: pick([20, LOG_KEEP_ENTRIES]).unwrap(),
+        has_archive: seed.is_multiple_of(3),
         ..Setup::THREE
     };
     tracing::info!(?setup);

@@ -46,6 +46,7 @@ impl Server {
         let own = Config {
             election: Election::Seeded(draw(0..u64::MAX)),
             log_keep: cluster.setup.log_keep,
+            has_archive: cluster.setup.has_archive,
             ..Config::new(id, config.founders(), ClusterId(store.identity().cluster.clone()))
         };
         let ((events, inbox), (reports, ordered)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());

@@ -141,6 +141,54 @@ fn a_past_visit_can_be_watched_and_takes_a_late_photo() {
 }
 
 #[test]
+fn a_watch_for_the_end_of_a_visit_sleeps_through_its_photos() {
+    story(Setup::ONE, async |_, app| {
+        app.open("monday", 0, "").await;
+        let began = now();
+        let watch = async {
+            call!(
+                app,
+                Shelf.watch_visit,
+                WatchVisitRequest {
+                    visit: "monday",
+                    until_finished: true,
+                    timeout_us: 20 * SECOND
+                }
+            )
+        };
+        let (reply, ()) = tokio::join!(watch, app.visit("monday", 3));
+        assert_eq!(reply.unwrap().visit.unwrap().state(), v1::VisitState::Complete);
+        assert!(now() < began + 5 * SECOND);
+    });
+}
+
+#[test]
+fn a_server_that_was_away_gets_only_what_it_has_missed() {
+    let ((), trace) = simulate(1, async {
+        let cluster = Cluster::start(Setup {
+            log_keep: 10,
+            has_archive: true,
+            ..Setup::THREE
+        })
+        .await;
+        let app = App::office(&cluster, TENANTS[0]);
+        app.move_in().await;
+        cluster.machines.leader().unwrap().process.kill();
+        let report = app.monday(12).await;
+        // The next leader can commit nothing until the first has caught up.
+        let second = cluster.machines.leader().unwrap();
+        cluster.revive();
+        second.process.kill();
+        assert_eq!(app.current().await, report);
+    });
+    let has = |event| trace.counts.contains_key(event);
+    assert!(
+        has("a follower catches up") && !has("a snapshot arrives"),
+        "{trace:?}"
+    );
+}
+
+#[test]
 fn answers_show_at_once_and_share_one_revision() {
     story(Setup::ONE, async |_, app| {
         let first = app.monday(10).await;

@@ -30,7 +30,7 @@ pub async fn run(machines: Machines) {
     }
 }
 
-/// Connects to the leader, or reads one photo.
+/// Connects to the leader, or reads the photos of one run.
 async fn turn(machines: &Machines, session: &mut Option<(ClusterId, WorkerId)>) -> Option<()> {
     let node = machines.leader()?.node;
     let desired = node.desired.lock().unwrap().clone();
@@ -50,15 +50,25 @@ async fn turn(machines: &Machines, session: &mut Option<(ClusterId, WorkerId)>) 
     };
     say(Body::Heartbeat(v1::Heartbeat::default()));
     let run = pick(runs)?;
-    let outputs = recognise(&fetch(machines, &run, node.reader.uris(&run).ok()?.uris).await?);
+    let (uris, count) = (
+        node.reader.uris(&run).ok()?.uris,
+        (run.last - run.first + 1) as usize,
+    );
+    // Nothing is on photos that were not uploaded.
+    let output = if uris.starts_with("s3:") {
+        "{}".into()
+    } else {
+        recognise(&fetch(machines, &run, uris).await?)
+    };
     let runs = vec![v1::ResultRun {
         job: run.job.0,
         given: run.fence.0,
-        count: 1,
-        output_bytes: vec![outputs.len() as u32],
-        outputs,
-        started_us: vec![0],
-        took_us: vec![1_000],
+        first: run.first,
+        count: count as _,
+        output_bytes: vec![output.len() as u32; count],
+        outputs: output.repeat(count).into(),
+        started_us: vec![0; count],
+        took_us: vec![1_000; count],
         ..Default::default()
     }];
     say(Body::Results(v1::Results {

@@ -6,6 +6,8 @@ use crate::types::SECOND;
 pub const RETIRE_AFTER: u64 = 30 * 60 * SECOND;
 /// How often a leader looks for visits to retire, and for past ones that expire, in µs of the cluster's clock.
 pub const PAST_ROUND_EVERY: u64 = 5 * SECOND;
+/// How often it reads the indexes of expiry from their start, and not from where they were last empty.
+pub const PAST_SWEEP_EVERY: u64 = 10 * 60 * SECOND;
 /// How many visits it looks at in one tick.
 pub const RETIRE_LOOKS_MAX: usize = 256;
 /// Most visits that one entry retires or recalls.

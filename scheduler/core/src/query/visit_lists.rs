@@ -71,7 +71,8 @@ impl ListVisits {
             (_, Some(store)) => (store.as_str(), Kind::IdOfStore, Kind::DateOfStore),
             _ => ("", Kind::Id, Kind::Date),
         };
-        let all_match = self.state.is_none()
+        let all_match = state.version() >= VISITS
+            && self.state.is_none()
             && (self.rep.is_none() || self.store.is_none())
             && (self.newest_first || self.from.or(self.to).is_none());
         let limit = 1 + if all_match {

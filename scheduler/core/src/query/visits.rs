@@ -177,13 +177,18 @@ pub struct WatchVisit {
     pub id: String,
     /// The [`VisitView::version`] that the caller knows.
     pub seen: u64,
+    /// Also hold the answer back while the visit is not finished.
+    pub until_finished: bool,
 }
 
 impl WatchVisit {
-    /// True if the visit exists, and is as the caller knows it.
+    /// True if the visit exists, and has nothing that the caller waits for.
     pub(crate) fn must_wait(&self, state: &State, env: EnvId) -> bool {
         let visit = state.visit(env, &self.id);
-        visit.is_some_and(|visit| state.visit_version(env, &self.id, &visit) == self.seen)
+        visit.is_some_and(|visit| {
+            (self.until_finished && !state.visit_state(env, &self.id, &visit).is_finished())
+                || state.visit_version(env, &self.id, &visit) == self.seen
+        })
     }
 }
 

@@ -42,6 +42,8 @@ pub enum Input {
     Planned(Plan),
     /// What a lookup has found; `None` if the store was too busy for it.
     LookedUp(LookupId, Option<Found>),
+    /// The first few of these entries, from `after` itself on; none if the follower must get a snapshot.
+    Missed(MissedEntries, Vec<Bytes>),
     /// A message from this replica to another one was dropped.
     Unreachable(ReplicaId),
     /// A snapshot was sent to another replica; `ok` is false if that failed.
@@ -126,6 +128,8 @@ pub struct Output {
     pub plan: Option<Observation>,
     /// Past visits to read from the disk; [`Input::LookedUp`] answers each.
     pub lookups: Vec<(LookupId, Lookup)>,
+    /// Entries to read from the archive. [`Input::Missed`] answers each, or else the replica asks again.
+    pub missed: Vec<MissedEntries>,
     /// Snapshots to send to followers. They must contain the state as it is after `persist` is written.
     pub snapshots: Vec<SendSnapshot>,
     /// Reports to compute and documents to send. The server does this work outside the core.
@@ -185,6 +189,17 @@ impl Persist {
             && self.compacted.is_none()
             && self.digests.is_empty()
     }
+}
+
+/// Entries that a follower needs, and that were cut from the log.
+#[derive(Clone, Copy, Debug)]
+pub struct MissedEntries {
+    /// The follower.
+    pub to: ReplicaId,
+    /// The entry before the first that it needs. An append names this entry's term.
+    pub after: Index,
+    /// The last cut entry.
+    pub last: Index,
 }
 
 /// A snapshot to send to a follower.

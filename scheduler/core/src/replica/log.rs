@@ -1,6 +1,6 @@
 //! raft's log in memory, as raft reads it. The replica's caller writes the log to disk.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
@@ -8,7 +8,7 @@ use raft::storage::GetEntriesContext;
 use raft::util::limit_size;
 use raft::{RaftState, Storage, StorageError};
 
-use crate::types::{Index, Term};
+use crate::types::{Index, ReplicaId, Term};
 
 /// raft's log in memory: the entries that are not cut off yet, and what else raft reads from its storage.
 pub struct LogCache {
@@ -22,6 +22,8 @@ pub struct LogCache {
     pub hard_state: HardState,
     /// The cluster's voters and learners, by the state at the applied index.
     pub conf_state: ConfState,
+    /// The followers that may get a snapshot; `None`: all. The others [catch up](super::catch_up).
+    pub snapshots_for: Option<BTreeSet<ReplicaId>>,
 }
 
 impl LogCache {
@@ -39,6 +41,7 @@ impl LogCache {
             applied: compacted,
             hard_state,
             conf_state,
+            snapshots_for: None,
         };
         log.append(&entries);
         log
@@ -183,8 +186,12 @@ impl Storage for LogCache {
     }
 
     /// Returns only the description of a snapshot. The replica's caller adds the records.
-    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        if self.applied.0 == 0 || self.applied.0 < request_index {
+    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
+        let is_allowed = self
+            .snapshots_for
+            .as_ref()
+            .is_none_or(|all| all.contains(&ReplicaId(to)));
+        if !is_allowed || self.applied.0 == 0 || self.applied.0 < request_index {
             return Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
         let mut snapshot = Snapshot::default();

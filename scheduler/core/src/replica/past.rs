@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::reads::Read;
-use super::{ClientRequest, Origin, Output, Replica, overload};
+use super::{ClientRequest, Origin, Output, Replica, Shed, overload};
 use crate::command::Command;
-use crate::limits::{EXPIRE_JOBS_MAX, LARGE_LOOKUPS_MAX, PAST_ROUND_EVERY};
+use crate::limits::{EXPIRE_JOBS_MAX, LARGE_LOOKUPS_MAX, PAST_ROUND_EVERY, PAST_SWEEP_EVERY};
 use crate::state::past::{Found, Lookup, PastVisit};
 use crate::state::visits::VisitKey;
 use crate::types::{LookupId, RequestId, Time, TraceId};
@@ -20,7 +20,7 @@ pub(super) enum Waiter {
     Read(Read),
     Write(Box<ClientRequest>),
     /// The leader, for visits of which something has expired.
-    Expiry,
+    Expiry(Lookup),
 }
 
 impl Waiter {
@@ -28,7 +28,7 @@ impl Waiter {
         match self {
             Waiter::Read(read) => Some(read.request_id),
             Waiter::Write(request) => Some(request.id),
-            Waiter::Expiry => None,
+            Waiter::Expiry(_) => None,
         }
     }
 
@@ -64,6 +64,9 @@ pub(super) struct PastWork {
     cursor: Option<VisitKey>,
     /// True until a lookup of the round finds no expired visit.
     wants_expiry: bool,
+    /// The last such lookup. No visit retires with an expiry that it covers, unless a retention was longer meanwhile.
+    /// For that case it is forgotten once in [`PAST_SWEEP_EVERY`].
+    swept: Option<Lookup>,
     /// Retirement and expiry take turns.
     is_turn_of_expiry: bool,
 }
@@ -102,18 +105,13 @@ impl Replica {
     }
 
     fn refuse(&mut self, waiter: &Waiter, out: &mut Output) {
-        match waiter.request_id() {
-            Some(id) => self.answer(
-                id,
-                Err(overload(
-                    "too many past visits are being read",
-                    id,
-                    TraceId::default(),
-                )),
-                out,
-            ),
-            None => self.past.is_expiring = false,
-        }
+        let Some(id) = waiter.request_id() else {
+            self.past.is_expiring = false;
+            return;
+        };
+        self.refusals.record(self.now.mono, Shed::Proposals);
+        let refusal = overload("too many past visits are being read", id, TraceId::default());
+        self.answer(id, Err(refusal), out);
     }
 
     /// Goes on with what has waited for a lookup. `None`: the store was too busy.
@@ -160,11 +158,15 @@ impl Replica {
                 self.past.repeating.insert(request.id);
                 self.deferred.push(request);
             }
-            Waiter::Expiry if is_current && self.is_ready() => match self.state.recall_command(found) {
+            Waiter::Expiry(lookup) if is_current && found.visits.is_empty() => {
+                (self.past.is_expiring, self.past.wants_expiry) = (false, false);
+                self.past.swept = Some(lookup);
+            }
+            Waiter::Expiry(_) if is_current && self.is_ready() => match self.state.recall_command(found) {
                 Some(recall) => self.propose_own(Origin::Recall(None), recall),
-                None => (self.past.is_expiring, self.past.wants_expiry) = (false, false),
+                None => self.past.is_expiring = false,
             },
-            Waiter::Expiry => self.past.is_expiring = false,
+            Waiter::Expiry(_) => self.past.is_expiring = false,
         }
     }
 
@@ -203,6 +205,9 @@ impl Replica {
             return;
         }
         if now >= past.next_round {
+            let last_round = past.next_round.0.saturating_sub(PAST_ROUND_EVERY);
+            past.swept
+                .take_if(|_| now.0 / PAST_SWEEP_EVERY != last_round / PAST_SWEEP_EVERY);
             (past.next_round, past.wants_expiry) = (Time(now.0 + PAST_ROUND_EVERY), true);
             past.cursor.get_or_insert_default();
         }
@@ -216,7 +221,8 @@ impl Replica {
                 Some(_) if state.expire_command(now).is_some_and(is_full) => {}
                 Some(lookup) => {
                     past.is_expiring = true;
-                    self.look_up(lookup, Waiter::Expiry, out);
+                    let lookup = lookup.after(past.swept.as_ref());
+                    self.look_up(lookup.clone(), Waiter::Expiry(lookup), out);
                 }
             }
         } else if let Some(retire) =

@@ -57,9 +57,7 @@ impl Read {
 
 /// A linearizable read that may not run yet.
 struct PendingRead {
-    request_id: RequestId,
-    environment: String,
-    query: AnyQuery,
+    read: Read,
     /// The number of the read-index request that checks this server's leadership for this read; 0 if none was made yet.
     /// raft's answer to that request or to a later one confirms the read.
     context: u64,
@@ -82,9 +80,13 @@ impl Reads {
     /// Adds a read.
     pub(super) fn push(&mut self, request_id: RequestId, environment: String, query: AnyQuery) {
         self.waiting.push(PendingRead {
-            request_id,
-            environment,
-            query,
+            read: Read {
+                request_id,
+                environment,
+                query,
+                is_stale: false,
+                may_wait: true,
+            },
             context: 0,
             at: None,
         });
@@ -107,7 +109,7 @@ impl Reads {
     pub(super) fn stop(&mut self) -> Vec<RequestId> {
         let mut asks: Vec<RequestId> = std::mem::take(&mut self.waiting)
             .into_iter()
-            .map(|read| read.request_id)
+            .map(|pending| pending.read.request_id)
             .collect();
         asks.extend(
             std::mem::take(&mut self.watches)
@@ -126,7 +128,8 @@ impl Reads {
     /// Removes the reads among these questions. For each that waited for a job to change, returns that job and the
     /// asker's environment.
     pub(super) fn forget(&mut self, due: &BTreeSet<RequestId>) -> BTreeMap<RequestId, (JobId, String)> {
-        self.waiting.retain(|read| !due.contains(&read.request_id));
+        self.waiting
+            .retain(|pending| !due.contains(&pending.read.request_id));
         let mut watched = BTreeMap::new();
         self.watches.retain(|job, asks| {
             let over: Vec<RequestId> = asks
@@ -184,23 +187,8 @@ impl Replica {
             .into_iter()
             .partition(|read| read.at.is_some_and(|index| index <= applied));
         self.reads.waiting = rest;
-        for PendingRead {
-            request_id,
-            environment,
-            query,
-            ..
-        } in due
-        {
-            self.begin_read(
-                Read {
-                    request_id,
-                    environment,
-                    query,
-                    is_stale: false,
-                    may_wait: true,
-                },
-                out,
-            );
+        for PendingRead { read, .. } in due {
+            self.begin_read(read, out);
         }
     }
 

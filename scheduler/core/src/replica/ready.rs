@@ -252,7 +252,7 @@ impl Replica {
         }
     }
 
-    fn send(&mut self, messages: Vec<Message>, to: &mut Vec<(ReplicaId, Bytes)>) {
+    pub(super) fn send(&mut self, messages: Vec<Message>, to: &mut Vec<(ReplicaId, Bytes)>) {
         for mut message in messages {
             if !is_continuous(&message) && !self.fix_previous_entry(&mut message) {
                 continue;
@@ -434,7 +434,7 @@ impl Replica {
         if !long && !full {
             return;
         }
-        // Leave half. A follower that lacks a deleted entry needs a snapshot, which has the whole history.
+        // Leave half. A follower that lacks a deleted entry may need a snapshot, which has the whole history.
         let most = applied.min(self.log_needed_after());
         let by_count = if long { applied.saturating_sub(keep / 2) } else { 0 };
         let by_bytes = if full {

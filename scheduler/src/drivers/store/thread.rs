@@ -37,7 +37,7 @@ pub type Read = Box<dyn FnOnce(Option<&Reader>) + Send>;
 pub enum Lane {
     /// For reads of photos that desired sets contain.
     Desired,
-    /// For reads that answer questions.
+    /// For reads that answer questions, and of entries that a follower has missed.
     Answers,
     /// For lists and searches of past visits, which may take tenths of a second.
     Searches,

@@ -170,8 +170,12 @@ pub(super) async fn watch_visit(
 ) -> Result<v1::VisitReply, ApiError> {
     let (id, seen, timeout_us) = (request.visit, request.seen, request.timeout_us);
     let mut view = service.visit(call, timeout_us, VisitRef::Id(id.clone())).await?;
-    if view.version == seen {
-        let watch = WatchVisit { id: id.clone(), seen };
+    if view.version == seen || (request.until_finished && !view.row.state.is_finished()) {
+        let watch = WatchVisit {
+            id: id.clone(),
+            seen,
+            until_finished: request.until_finished,
+        };
         view = service.read(call, timeout_us, watch).await?;
         // Another rep may have taken the id of a visit that was deleted meanwhile.
         if !call.sees_visit(&id, &view.row.record) {

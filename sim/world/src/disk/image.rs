@@ -11,12 +11,17 @@ use rebound_core::types::{Index, Term};
 use super::batch::Batch;
 use super::rot::{Location, Original};
 
+/// How many cut entries a disk keeps. Followers that are away for longer still need snapshots.
+const ARCHIVED_MAX: u64 = 300;
+
 /// All records of a disk, or of a snapshot.
 #[derive(Clone, Default)]
 pub struct Image {
     pub(super) hard_state: Option<Bytes>,
     pub(super) compacted: (Index, Term),
     pub(super) log: BTreeMap<Index, Bytes>,
+    /// The last entries that were cut from the log. They never rot.
+    archive: BTreeMap<Index, Bytes>,
     pub(super) state: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Stored packs of records. They never rot.
     pub(super) packs: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -64,7 +69,10 @@ impl Image {
             self.heal(|place| matches!(place, Location::Kept(key) if from <= key && key < to));
         }
         if let Some((index, term)) = batch.compacted {
-            self.log = self.log.split_off(&(index + 1));
+            let rest = self.log.split_off(&(index + 1));
+            let cut = std::mem::replace(&mut self.log, rest).into_iter();
+            self.archive.extend(cut.filter(|_| self.damaged.is_empty()));
+            self.archive = self.archive.split_off(&index.saturating_sub(ARCHIVED_MAX));
             self.compacted = (index, term);
             self.heal(|place| matches!(place, Location::Log(damaged) if *damaged <= index));
         }
@@ -95,6 +103,11 @@ impl Image {
             // A real server would go on with the records. Here only a fault of ours can be the cause.
             Err(why) => panic!("C2: {why}"),
         }
+    }
+
+    /// The cut entries from this index on, up to the first gap.
+    pub fn archived(&self, first: Index) -> impl Iterator<Item = Bytes> {
+        (first..).map_while(|index| self.archive.get(&index).cloned())
     }
 
     /// Reads past visits.

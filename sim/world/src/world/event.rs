@@ -56,6 +56,12 @@ pub(crate) enum SimEvent {
         id: LookupId,
         lookup: Lookup,
     },
+    /// A server's store reads entries that a follower has missed.
+    ReadMissed {
+        server: u64,
+        epoch: u64,
+        missed: rebound_core::replica::MissedEntries,
+    },
     /// A server sends a visit's report again, unless the log says by now that the report was sent.
     Resend(reports::Resend),
     /// A server has sent half of a snapshot. It may crash at this point.
@@ -202,6 +208,7 @@ impl World {
             | SimEvent::Gathered { server, .. }
             | SimEvent::RequestArrives { server, .. }
             | SimEvent::LookUp { server, .. }
+            | SimEvent::ReadMissed { server, .. }
             | SimEvent::Planned { server, .. }
             | SimEvent::Resend(reports::Resend { server, .. })
             | SimEvent::SnapshotDone { server, .. }
@@ -243,6 +250,11 @@ impl World {
                 id,
                 lookup,
             } => self.look_up(server, epoch, id, &lookup),
+            SimEvent::ReadMissed {
+                server,
+                epoch,
+                missed,
+            } => self.read_missed(server, epoch, missed),
             SimEvent::Resend(report) => self.resend_report(report),
             SimEvent::SnapshotHalf { server, epoch } => self.snapshot_half_sent(server, epoch),
             SimEvent::Snapshot {

@@ -1,6 +1,6 @@
-//! A server's store reads past visits: late, in any order, and sometimes not at all.
+//! A server's store reads past visits and cut entries: late, in any order, and sometimes not at all.
 
-use rebound_core::replica::Input;
+use rebound_core::replica::{Input, MissedEntries};
 use rebound_core::state::past::Lookup;
 use rebound_core::types::{LookupId, MILLISECOND, SECOND};
 
@@ -14,8 +14,7 @@ const TROUBLE_PPM: u64 = 50_000;
 impl World {
     pub(super) fn order_lookups(&mut self, server: u64, epoch: u64, lookups: Vec<(LookupId, Lookup)>) {
         for (id, lookup) in lookups {
-            let longest = if self.has_trouble() { SECOND } else { MILLISECOND };
-            let took = self.sync_rng.within(0, longest);
+            let took = self.read_time();
             self.schedule_after(
                 took,
                 SimEvent::LookUp {
@@ -26,6 +25,43 @@ impl World {
                 },
             );
         }
+    }
+
+    pub(super) fn order_missed(&mut self, server: u64, epoch: u64, all: Vec<MissedEntries>) {
+        for missed in all {
+            let took = self.read_time();
+            self.schedule_after(
+                took,
+                SimEvent::ReadMissed {
+                    server,
+                    epoch,
+                    missed,
+                },
+            );
+        }
+    }
+
+    pub(super) fn read_missed(&mut self, server: u64, epoch: u64, missed: MissedEntries) {
+        if self.has_trouble() {
+            return;
+        }
+        let count = 1 + self.sync_rng.within(1, 100).min(missed.last - missed.after);
+        let found = Vec::from_iter(
+            self.host(server)
+                .disk
+                .image()
+                .archived(missed.after)
+                .take(count as usize),
+        );
+        if found.len() > 1 {
+            self.count("cut entries sent");
+        }
+        self.input(server, epoch, Input::Missed(missed, found));
+    }
+
+    fn read_time(&mut self) -> u64 {
+        let longest = if self.has_trouble() { SECOND } else { MILLISECOND };
+        self.sync_rng.within(0, longest)
     }
 
     fn has_trouble(&mut self) -> bool {

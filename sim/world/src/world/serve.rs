@@ -224,6 +224,7 @@ impl World {
             );
         }
         self.order_lookups(id, epoch, out.lookups);
+        self.order_missed(id, epoch, out.missed);
         self.run_document_tasks(id, out.document_tasks);
         if !self.call_cloud(id, epoch, out.calls) {
             return false;

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use rebound_core::command::*;
-use rebound_core::limits::{ANSWERS_LAST, PACKING, REPORT_LASTS, RETIRE_AFTER, VISIT_IDLE};
+use rebound_core::limits::{ANSWERS_LAST, PACKING, REPORT_LASTS, RETENTION, RETIRE_AFTER, VISIT_IDLE};
 use rebound_core::records::{Row, Rows};
 use rebound_core::replica::Persist;
 use rebound_core::replica::snapshot::first_entry;
 use rebound_core::reply::Reply;
 use rebound_core::state::State;
+use rebound_core::state::past::Lookup;
 use rebound_core::state::uploads::{NewPhoto, PHOTO_LABEL, UploadCommand, UploadId, UploadedFile};
 use rebound_core::state::visits::*;
 use rebound_core::types::*;
@@ -45,6 +46,12 @@ impl Customer {
         format!("rep-{}", visit % self.visits_a_day.div_ceil(10))
     }
 
+    /// A visit whose photos have expired by now gets only one. It leaves the same records, and is written sooner.
+    fn photos_of(&self, visit: u64) -> u64 {
+        let age = (self.days - 1 - visit / self.visits_a_day) * DAY;
+        if age > RETENTION { 1 } else { self.photos }
+    }
+
     /// Each store is visited once a week.
     pub fn store(&self, visit: u64) -> String {
         format!("S{}", visit % (7 * self.visits_a_day))
@@ -57,6 +64,8 @@ struct Log {
     order: Persist,
     at: Time,
     rng: SmallRng,
+    /// The last lookup that found no expired visit.
+    swept: Option<Lookup>,
 }
 
 /// Replaces the data of a cluster's only server, which must be stopped.
@@ -75,6 +84,7 @@ pub fn write(dir: &Path, cluster: &str, customer: Customer) -> Result<()> {
         order: Persist::default(),
         at: Time(began),
         rng: SmallRng::seed_from_u64(1),
+        swept: None,
     };
     let (cluster, cluster_version, founders) = (
         ClusterId(identity.cluster),
@@ -200,7 +210,7 @@ impl Log {
             ..OpenVisit::default()
         };
         self.apply(Command::Visit(Box::new(VisitCommand::Open(open))))?;
-        (0..customer.photos).try_for_each(|_| self.photo(&id, worker))?;
+        (0..customer.photos_of(number)).try_for_each(|_| self.photo(&id, worker))?;
         self.apply(Command::Visit(Box::new(VisitCommand::Close { id: id.clone() })))?;
         self.document(format!("{REPORT}{id}"), REPORT_LASTS, CONTENT.into())?;
         self.document(format!("{ANSWERS}{id}"), ANSWERS_LAST, CONTENT.into())?;
@@ -286,11 +296,12 @@ impl Log {
                 self.apply(expire)?;
             }
             self.persist();
-            let found = self
-                .state
-                .expiry_lookup(self.at)
-                .map(|lookup| reader.look_up(&lookup));
-            let Some(recall) = self.state.recall_command(found.unwrap_or_default()) else {
+            let Some(lookup) = self.state.expiry_lookup(self.at) else {
+                break;
+            };
+            let lookup = lookup.after(self.swept.as_ref());
+            let Some(recall) = self.state.recall_command(reader.look_up(&lookup)) else {
+                self.swept = Some(lookup);
                 break;
             };
             self.apply(recall)?;

@@ -54,12 +54,18 @@ where
     }
 }
 
-/// The visit and its version, as soon as that is not `seen`, or after [`WATCH`].
-async fn changed(caller: &Caller, id: &str, seen: u64) -> Result<(Visit, u64), Problem> {
+/// The visit and its version, as soon as that is not `seen` and, if asked, the visit is finished. Or after [`WATCH`].
+async fn changed(
+    caller: &Caller,
+    id: &str,
+    seen: u64,
+    until_finished: bool,
+) -> Result<(Visit, u64), Problem> {
     let request = v1::WatchVisitRequest {
         timeout_us: WATCH.as_micros() as u64,
         visit: id.to_owned(),
         seen,
+        until_finished,
     };
     let reply = caller.shelf().watch_visit(request).await?.into_inner();
     let version = reply.version;
@@ -70,7 +76,7 @@ async fn changed(caller: &Caller, id: &str, seen: u64) -> Result<(Visit, u64), P
 pub(super) async fn finished(caller: &Caller, id: &str) -> Result<(), Problem> {
     let mut seen = 0;
     loop {
-        let (visit, version) = through_outage(|| changed(caller, id, seen)).await?;
+        let (visit, version) = through_outage(|| changed(caller, id, seen, true)).await?;
         if visit.is_finished() {
             return Ok(());
         }
@@ -96,7 +102,7 @@ async fn next_state(
     seen: u64,
 ) -> Result<(VisitEvent, u64), Problem> {
     loop {
-        let (visit, version) = through_outage(|| changed(caller, id, seen)).await?;
+        let (visit, version) = through_outage(|| changed(caller, id, seen, false)).await?;
         if version != seen {
             let event = VisitEvent {
                 visit,

@@ -279,28 +279,43 @@ impl Visits {
     }
 
     pub(super) fn insert(&mut self, key: VisitKey, visit: Visit) {
-        self.by_name.extend(naming::name_key(&key, &visit));
-        self.lists.extend(listings(&key, &visit));
-        self.timers.extend(visit.timer().map(|at| (at, key.clone())));
-        self.open.extend(visit.last_active().map(|at| (at, key.clone())));
+        self.index(&key, &visit, true, true);
         self.table.insert(key, visit);
     }
 
     pub(super) fn remove(&mut self, key: &VisitKey) -> Option<Visit> {
         let visit = self.table.remove(key)?;
-        if let Some(name) = naming::name_key(key, &visit) {
-            self.by_name.remove(&name);
-        }
-        for listing in listings(key, &visit) {
-            self.lists.remove(&listing);
-        }
-        if let Some(at) = visit.timer() {
-            self.timers.remove(&(at, key.clone()));
-        }
-        if let Some(at) = visit.last_active() {
-            self.open.remove(&(at, key.clone()));
-        }
+        self.index(key, &visit, true, false);
         Some(visit)
+    }
+
+    /// Changes a record. Each photo does that, but seldom moves its visit in the lists.
+    fn update(&mut self, key: &VisitKey, change: impl FnOnce(&mut Visit)) -> Option<&Visit> {
+        let mut new = self.table.get(key)?.clone();
+        change(&mut new);
+        if self.table.get(key) != Some(&new) {
+            let old = self.table.remove(key)?;
+            let [before, after] =
+                [&old, &new].map(|one| (&one.name, &one.store, &one.rep, one.date, one.opened));
+            self.index(key, &old, before != after, false);
+            self.index(key, &new, before != after, true);
+            self.table.insert(key.clone(), new);
+        }
+        self.table.get(key)
+    }
+
+    /// Adds a visit to the indexes, or takes it out.
+    fn index(&mut self, key: &VisitKey, visit: &Visit, with_lists: bool, adds: bool) {
+        if with_lists {
+            set(&mut self.by_name, naming::name_key(key, visit), adds);
+            set(&mut self.lists, listings(key, visit), adds);
+        }
+        set(&mut self.timers, visit.timer().map(|at| (at, key.clone())), adds);
+        set(
+            &mut self.open,
+            visit.last_active().map(|at| (at, key.clone())),
+            adds,
+        );
     }
 
     /// The indexes `by_name` and `timers`, as they follow from the records.
@@ -309,6 +324,16 @@ impl Visits {
         let names = all().filter_map(|(key, visit)| naming::name_key(key, visit));
         let timers = all().filter_map(|(key, visit)| Some((visit.timer()?, key.clone())));
         (names.collect(), timers.collect())
+    }
+}
+
+fn set<K: Ord>(index: &mut BTreeSet<K>, keys: impl IntoIterator<Item = K>, adds: bool) {
+    for key in keys {
+        if adds {
+            index.insert(key);
+        } else {
+            index.remove(&key);
+        }
     }
 }
 
@@ -467,7 +492,7 @@ impl State {
 
     /// `changed` must answer as [`State::visit_changed`] does.
     fn needs_report_for(&self, (env, id): &VisitKey, changed: impl FnOnce(&Visit) -> EntryId) -> bool {
-        let Some(visit) = self.visit(*env, id) else {
+        let Some(visit) = self.visit(*env, id).filter(|visit| visit.deadline().is_none()) else {
             return false;
         };
         let report = self.visit_report(*env, id);

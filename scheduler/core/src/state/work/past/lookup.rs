@@ -171,6 +171,21 @@ impl Lookup {
         }
     }
 
+    /// Skips the keys below which `empty` has found nothing. A store keeps traces of deleted keys for days, and a scan
+    /// steps over each.
+    pub fn after(mut self, empty: Option<&Lookup>) -> Lookup {
+        for Scan { keys, .. } in &mut self.scans {
+            let mut ends = empty
+                .iter()
+                .flat_map(|empty| &empty.scans)
+                .map(|scan| &scan.keys.end);
+            if let Some(end) = ends.find(|end| keys.contains(*end)) {
+                keys.start = end.clone();
+            }
+        }
+        self
+    }
+
     /// True for lists and searches, which should not hold up the lookups of single visits.
     pub fn is_large(&self) -> bool {
         self.take != Take::Visits

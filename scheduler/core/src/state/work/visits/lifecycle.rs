@@ -206,12 +206,10 @@ impl State {
 
     /// Changes a visit's record, if it has one, and keeps the indexes right. Deletes a record that nothing needs.
     pub(crate) fn update_visit(&mut self, key: &VisitKey, change: impl FnOnce(&mut Visit)) {
-        if let Some(mut visit) = self.visits.remove(key) {
-            change(&mut visit);
+        if let Some(visit) = self.visits.update(key, change) {
             if visit.archived {
                 self.uploads.forget(key);
             }
-            self.visits.insert(key.clone(), visit);
             if self.is_unused(key) {
                 self.visits.remove(key);
                 self.past.begin_epoch(key.0);
