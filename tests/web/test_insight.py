@@ -7,6 +7,7 @@ import http.server
 import io
 import json
 import random
+import re
 import threading
 import urllib.parse
 from collections.abc import Callable, Iterator
@@ -320,6 +321,55 @@ def test_a_view_equals_duckdb_over_the_export(office: Office, view: str) -> None
             assert not [(key, got[key], want[key]) for key in got if got[key] != pytest.approx(want[key], abs=1e-6)]
             compared += len(got)
         assert compared > 5
+
+
+def manual() -> dict[str, str]:
+    """The SQL below each heading of the manual."""
+    page = (harness.ROOT / "docs/shelves/SQL.md").read_text()
+    return dict(re.findall(r"^## (.+?)\n.*?^```sql\n(.*?)^```", page, re.DOTALL | re.MULTILINE))
+
+
+@pytest.mark.parametrize("period", ["month", "week"])
+def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> None:
+    sql = manual()
+    queries = {title: query for title, query in sql.items() if " by " in title}
+    assert len(queries) == 5
+    for environment, folder in zip(office.databases, ["real", "invented"], strict=True):
+        client = office.cluster.client("reader", environment, name=f"reader-{environment}")
+        db = duckdb.connect(config={"autoinstall_known_extensions": False, "threads": 1})
+        tables = sql["Tables in DuckDB"].replace("=default/", f"={environment}/")
+        db.execute(tables.replace("'facts/", f"'{office.cluster.folder / folder}/"))
+        db.execute(sql["Periods"].replace("'month'", f"'{period}'"))
+        for title, query in queries.items():
+            view, by = title.lower().replace(" and ", ",").split(" by ")
+            asked = {"period": period, "by": by, "limit": "10000"}
+            answer = client.get(f"/v1/insight/{view}", params=asked).raise_for_status().json()
+            want = {
+                (row["period"], *(row["key"][name] for name in answer["by"]), figure): one["value"]
+                for row in answer["rows"]
+                for figure, one in row["figures"].items()
+            }
+            result, keys = db.sql(query), 1 + len(answer["by"])
+            got = {
+                (*map(str, row[:keys]), figure): value
+                for row in result.fetchall()
+                for figure, value in zip(result.columns[keys:], row[keys:], strict=True)
+                if value is not None
+            }
+            assert want, title
+            assert got == pytest.approx(want, abs=1e-6), title
+
+
+def test_the_tables_for_athena_fit_the_exported_files(office: Office) -> None:
+    types = {"VARCHAR": "string", "BIGINT": "bigint", "BOOLEAN": "boolean", "DOUBLE": "double"}
+    pattern = r"TABLE (\w+) \(([^)]+)\)\nPARTITIONED BY \((\w+) date\) STORED AS PARQUET LOCATION '.+/insight/(.+)'"
+    tables, export = (re.findall(pattern, manual()["Tables in Athena"]), office.cluster.folder / "real")
+    assert sorted(table for table, *_ in tables) == sorted(folder.name for folder in export.iterdir())
+    for table, columns, partition, location in tables:
+        assert location.startswith(f"{table}/")
+        [file] = (export / location / f"{partition}={FIRST}").iterdir()
+        real = office.databases["default"].sql(f"describe from read_parquet('{file}', hive_partitioning = false)")
+        assert [one.split() for one in columns.split(",")] == [[row[0], types[row[1]]] for row in real.fetchall()]
 
 
 def test_each_row_is_compared_with_the_period_before(office: Office) -> None:
