@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::groups::{Key, Sum, Unit};
-use crate::query::{Dimension, Period, Sort, View};
+use crate::query::{Dimension, Level, Period, Sort, View};
 use crate::scan::Scan;
 use crate::tables::{HUNDREDTHS, WHOLE};
 
@@ -102,13 +102,19 @@ impl Scan {
     pub fn finish(mut self, invented: bool) -> Answer {
         self.end_period();
         let plan = &self.plan;
+        if plan.by.iter().all(|by| by.is_of_shelf()) {
+            // Shelves without any of the facings have a share of 0.
+            for key in self.facings.keys() {
+                self.groups.start(*key);
+            }
+        }
         let least = match plan.view {
             View::Gaps => 1,
             // By visit, it lists the checks behind a row.
             View::Repeated if !plan.uses(Dimension::Visit) => REPEATED_MIN,
             _ => 0,
         };
-        let main = if plan.view == View::Execution && !self.is_of_visits() {
+        let main = if plan.view == View::Execution && self.level != Level::Visits {
             3
         } else {
             0

@@ -1,6 +1,6 @@
 //! The files of one day. Start with [`Day`].
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 
 use crate::InsightError;
 use crate::file::{Builder, File, Reader};
@@ -22,19 +22,19 @@ impl<'a> Day<'a> {
     pub fn open(files: &'a [impl AsRef<[u8]>]) -> Result<Day<'a>, InsightError> {
         let files = files.iter().map(|file| Reader::open(file.as_ref()));
         let files = files.collect::<Result<Vec<_>, _>>()?;
-        let mut newest = HashMap::new();
+        let mut order = Vec::new();
         for (at, file) in files.iter().enumerate() {
             let sequences = file.column(Table::Visits, "sequence")?;
             for (visit, id) in file.column(Table::Visits, "visit")?.into_iter().enumerate() {
-                newest.insert(file.word(id), (sequences[visit], (at, visit)));
+                order.push((sequences[visit], file.word(id), (at, visit)));
             }
         }
-        let mut order: Vec<_> = newest
-            .into_iter()
-            .map(|(id, (sequence, at))| (sequence, id, at))
-            .collect();
-        order.sort_unstable();
-        let visits = order.into_iter().rev().map(|(.., at)| at).collect();
+        let mut seen = HashSet::with_capacity(order.len());
+        order.reverse();
+        order.retain(|(_, id, _)| seen.insert(*id));
+        // Each file is in order already, and this sort makes use of that.
+        order.sort_by(|one, other| other.cmp(one));
+        let visits = order.into_iter().map(|(.., at)| at).collect();
         Ok(Day { files, visits })
     }
 

@@ -87,7 +87,7 @@ pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
         if visits.iter().all(|visit| file.rows(table, *visit).is_empty()) {
             continue;
         }
-        let words: Vec<ByteArray> = file.words.iter().map(|word| word.as_str().into()).collect();
+        let words: Vec<ByteArray> = file.words().map(ByteArray::from).collect();
         let mut group = writer.next_row_group()?;
         for (from, name, kind) in columns(table) {
             let column = group

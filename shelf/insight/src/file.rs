@@ -4,6 +4,7 @@
 //! unpacks only what it needs. The block `words` is the file's dictionary. `TABLE` says how many rows each visit has in
 //! a table, and `TABLE.COLUMN` is a column. Both are lists of whole numbers.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 
 use serde::Serialize;
@@ -16,6 +17,8 @@ use crate::tables::{Cell, FIRST_WORDS, Kind, Table};
 const MAGIC: &[u8] = b"RBFACTS\x01";
 /// zstd's level: a file is written several times, as it is merged.
 const LEVEL: i32 = 3;
+/// Longest block that gets its memory on the word of its header. That saves a copy.
+const AT_ONCE_BYTES_MAX: u64 = 64 << 20;
 
 /// A finished file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +87,7 @@ impl Builder {
 
     /// Adds these visits of another file.
     pub(crate) fn copy(&mut self, from: &Reader<'_>, visits: &[usize]) -> Result<(), InsightError> {
-        let mut codes = vec![None; from.words.len()];
+        let mut codes = vec![None; from.words().len()];
         for table in Table::ALL {
             let counts = visits.iter().map(|visit| from.rows(table, *visit).len() as u64);
             self.counts[table as usize].extend(counts);
@@ -118,44 +121,79 @@ impl Builder {
     }
 }
 
-fn pack(value: &impl Serialize) -> Result<Vec<u8>, InsightError> {
+pub(crate) fn pack(value: &impl Serialize) -> Result<Vec<u8>, InsightError> {
     let bytes = postcard::to_allocvec(value).map_err(InsightError::unwritable)?;
     zstd::bulk::compress(&bytes, LEVEL).map_err(InsightError::unwritable)
 }
 
-fn decompress(block: Option<&&[u8]>) -> Result<Vec<u8>, InsightError> {
-    let block = block.ok_or_else(|| InsightError::unreadable("a block is missing"))?;
-    zstd::decode_all(*block).map_err(InsightError::unreadable)
+thread_local! {
+    /// Making one takes longer than decompressing a small block.
+    static ZSTD: RefCell<zstd::bulk::Decompressor<'static>> = RefCell::default();
 }
 
-fn unpack<T: DeserializeOwned>(block: Option<&&[u8]>) -> Result<T, InsightError> {
+fn decompress(block: Option<&&[u8]>) -> Result<Vec<u8>, InsightError> {
+    let block = block.ok_or_else(|| InsightError::unreadable("a block is missing"))?;
+    match zstd::zstd_safe::get_frame_content_size(block) {
+        Ok(Some(bytes @ ..=AT_ONCE_BYTES_MAX)) => {
+            ZSTD.with_borrow_mut(|zstd| zstd.decompress(block, bytes as usize))
+        }
+        _ => zstd::decode_all(*block),
+    }
+    .map_err(InsightError::unreadable)
+}
+
+pub(crate) fn unpack<T: DeserializeOwned>(block: Option<&&[u8]>) -> Result<T, InsightError> {
     postcard::from_bytes(&decompress(block)?).map_err(InsightError::unreadable)
 }
 
-/// Like [`unpack`] for a list of numbers, where views spend much of their time. In most columns each takes one byte.
-fn unpack_numbers(block: Option<&&[u8]>) -> Result<Vec<u64>, InsightError> {
-    let bytes = decompress(block)?;
-    let (length, rest) = postcard::take_from_bytes::<usize>(&bytes).map_err(InsightError::unreadable)?;
-    if rest.len() == length {
-        return Ok(rest.iter().copied().map(u64::from).collect());
-    }
-    // Seven bits a byte, the lowest first. The last byte of a number has its top bit clear.
-    let (mut numbers, mut number, mut shift) = (Vec::with_capacity(length.min(rest.len())), 0, 0u32);
-    for byte in rest {
-        number |= u64::from(byte & 0x7f).wrapping_shl(shift);
-        shift = shift.wrapping_add(7);
-        if *byte < 0x80 {
-            numbers.push(number);
-            (number, shift) = (0, 0);
+/// A column as postcard wrote it: seven bits a byte, the lowest first. The last byte of a number has its top bit clear.
+pub(crate) struct Column {
+    pub bytes: Vec<u8>,
+    pub rows: usize,
+}
+
+impl Column {
+    /// Converts the number of each row. Views spend much of their time here.
+    #[inline]
+    pub fn map<T: Clone + Default>(&self, mut convert: impl FnMut(usize, u64) -> T) -> Vec<T> {
+        let mut bytes = self.bytes.iter().copied().map(u64::from);
+        let mut all = vec![T::default(); self.rows];
+        for (row, cell) in all.iter_mut().enumerate() {
+            let mut number = bytes.next().unwrap_or(0);
+            if number >= 0x80 {
+                let (mut byte, mut shift) = (bytes.next().unwrap_or(0), 7u32);
+                number = number & 0x7f | (byte & 0x7f) << 7;
+                while byte >= 0x80 {
+                    (byte, shift) = (bytes.next().unwrap_or(0), shift.wrapping_add(7));
+                    number |= (byte & 0x7f).wrapping_shl(shift);
+                }
+            }
+            *cell = convert(row, number);
         }
+        all
     }
-    Ok(numbers)
+}
+
+/// How many numbers end in these bytes. Counting in a byte lets the processor take many at once.
+fn count_numbers(bytes: &[u8]) -> usize {
+    let count = |chunk: &[u8]| {
+        chunk
+            .iter()
+            .fold(0u8, |sum, byte| sum.wrapping_add(u8::from(*byte < 0x80)))
+    };
+    bytes.chunks(128).map(count).map(usize::from).sum()
+}
+
+pub(crate) fn damaged(column: &str) -> InsightError {
+    InsightError::unreadable(format!("its column {column} is damaged"))
 }
 
 /// An open file.
 pub(crate) struct Reader<'a> {
     blocks: HashMap<&'a str, &'a [u8]>,
-    pub words: Vec<String>,
+    /// All words in a row, and where each one is.
+    text: String,
+    words: Vec<std::ops::Range<usize>>,
     /// By table, the first row of each visit, and then the number of rows.
     starts: Vec<Vec<usize>>,
 }
@@ -181,16 +219,28 @@ impl<'a> Reader<'a> {
         {
             return Err(InsightError::unreadable("its tables have different visits"));
         }
-        let words = unpack(blocks.get("words"))?;
+        let bytes = decompress(blocks.get("words"))?;
+        let words: Vec<&str> = postcard::from_bytes(&bytes).map_err(InsightError::unreadable)?;
+        let mut text = String::with_capacity(bytes.len());
+        let place = |word: &str| {
+            text.push_str(word);
+            text.len() - word.len()..text.len()
+        };
+        let words = words.into_iter().map(place).collect();
         Ok(Reader {
             blocks,
+            text,
             words,
             starts,
         })
     }
 
     pub fn word(&self, code: u64) -> &str {
-        &self.words[code as usize]
+        &self.text[self.words[code as usize].clone()]
+    }
+
+    pub fn words(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.words.iter().map(|place| &self.text[place.clone()])
     }
 
     /// Where a visit's rows are in a table's columns.
@@ -199,16 +249,32 @@ impl<'a> Reader<'a> {
         starts[visit]..starts[visit + 1]
     }
 
-    /// Unpacks a column. One that the file lacks is empty in each row.
-    pub fn column(&self, table: Table, name: &str) -> Result<Vec<u64>, InsightError> {
+    /// Decompresses a column. One that the file lacks is empty in each row.
+    pub fn encoded(&self, table: Table, name: &str) -> Result<Column, InsightError> {
         let rows = self.starts[table as usize].last().copied().unwrap_or(0);
-        let column: Vec<u64> = match self.blocks.get(format!("{}.{name}", table.name()).as_str()) {
-            None => return Ok(vec![0; rows]),
-            block => unpack_numbers(block)?,
+        let mut bytes = match self.blocks.get(format!("{}.{name}", table.name()).as_str()) {
+            None => {
+                return Ok(Column {
+                    bytes: vec![0; rows],
+                    rows,
+                });
+            }
+            block => decompress(block)?,
         };
+        let (_, numbers) = postcard::take_from_bytes::<usize>(&bytes).map_err(InsightError::unreadable)?;
+        if count_numbers(numbers) != rows {
+            return Err(damaged(name));
+        }
+        bytes.drain(..bytes.len() - numbers.len());
+        Ok(Column { bytes, rows })
+    }
+
+    /// The numbers of a column.
+    pub fn column(&self, table: Table, name: &str) -> Result<Vec<u64>, InsightError> {
+        let column = self.encoded(table, name)?.map(|_, number| number);
         let is_text = table.columns().contains(&(name, Kind::Text));
-        if column.len() != rows || (is_text && column.iter().any(|code| *code >= self.words.len() as u64)) {
-            return Err(InsightError::unreadable(format!("its column {name} is damaged")));
+        if is_text && column.iter().any(|code| *code >= self.words.len() as u64) {
+            return Err(damaged(name));
         }
         Ok(column)
     }

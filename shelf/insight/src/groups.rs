@@ -5,28 +5,31 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 use jiff::civil::Date;
 
-use crate::query::{BY_MAX, View};
+use crate::query::View;
+
+/// A code for each dimension of a scan. Stored sums have more dimensions than a query may name.
+pub(crate) type Codes = [u32; 7];
 
 /// Names a group: the first day of its period, and the codes of the query's dimensions and of a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Key {
     pub period: Date,
-    pub codes: [u32; BY_MAX + 1],
+    pub codes: Codes,
 }
 
 impl Hash for Key {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let (period, [a, b, c, d]) = (self.period, self.codes.map(u64::from));
+        let (period, [a, b, c, d, e, f, g]) = (self.period, self.codes.map(u64::from));
         let day = (period.year() as u64) << 16 | (period.month() as u64) << 8 | period.day() as u64;
         state.write_u64(day << 32 | a);
-        state.write_u64((b << 32 | c) ^ (d << 20));
+        state.write_u64(b ^ (c << 11) ^ (d << 22) ^ (e << 33) ^ (f << 44) ^ (g << 55));
     }
 }
 
 /// A scan looks up a key for each row, and the standard hash would take most of its time. Keys are codes that the scan
 /// hands out, so nobody can choose them to collide.
 #[derive(Default)]
-pub(crate) struct CodeHasher(u64);
+pub(crate) struct CodeHasher(pub u64);
 
 impl Hasher for CodeHasher {
     fn write(&mut self, bytes: &[u8]) {
@@ -98,7 +101,7 @@ pub(crate) struct Groups {
     /// Where each group's sums begin.
     pub starts: ByKey<usize>,
     pub sums: Vec<Sum>,
-    width: usize,
+    pub width: usize,
     /// The group that was asked for last. Adjacent rows often share theirs.
     last: Option<(Key, usize)>,
 }

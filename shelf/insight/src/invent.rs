@@ -101,6 +101,11 @@ impl Market {
         })
     }
 
+    /// The same market with any number of stores, also more than a server invents.
+    pub fn with_stores(self, stores: u32) -> Market {
+        Market { stores, ..self }
+    }
+
     /// The days with visits.
     pub fn days(&self) -> impl Iterator<Item = Date> + use<> {
         let last = self.last;

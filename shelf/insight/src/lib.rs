@@ -2,7 +2,7 @@
 //!
 //! [`Builder::add_report`] turns a report into rows of the [`Table`]s, and [`Builder::finish`] makes a file of them. A
 //! [`Day`] reads the files of one day. A [`Scan`] takes days and gives the [`Answer`] to a [`Query`]; [`export`] writes
-//! them for other programs.
+//! them for other programs. A [`Span`] is a week or a month, whose stored sums save a scan from reading its days.
 
 mod answer;
 mod day;
@@ -11,9 +11,12 @@ mod facts;
 mod file;
 mod groups;
 pub mod invent;
+mod lists;
+mod prices;
 mod query;
 mod rows;
 mod scan;
+mod sums;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -21,6 +24,7 @@ mod tests;
 pub use answer::{Answer, Figure, Row};
 pub use day::{Day, FILE_VISITS_MAX, files_to_merge};
 pub use file::{Builder, File};
+pub use lists::{DayFiles, Days, Span, Stored, StoredSums};
 pub use query::{Dimension, Period, Query, Sort, View};
 pub use scan::Scan;
 pub use tables::Table;

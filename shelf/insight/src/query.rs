@@ -12,7 +12,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::InsightError;
 
 /// Most dimensions that a query may name.
-pub(crate) const BY_MAX: usize = 3;
+const BY_MAX: usize = 3;
 const ROWS_DEFAULT: u32 = 1_000;
 const ROWS_MAX: u32 = 10_000;
 /// How many weeks or months a query covers if it names no first day.
@@ -40,7 +40,7 @@ pub enum View {
 }
 
 /// The time that one row covers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 #[schema(as = InsightPeriod)]
 pub enum Period {
@@ -83,17 +83,25 @@ pub enum Dimension {
     Product,
     Task,
     Currency,
+    /// Queries only filter by it.
+    #[serde(skip)]
+    Own,
 }
 
 impl Dimension {
-    pub(crate) const COUNT: usize = Dimension::Currency as usize + 1;
+    pub(crate) const COUNT: usize = Dimension::Own as usize + 1;
 
     /// The name of the dimension, and of its column.
     pub fn name(self) -> &'static str {
         [
             "region", "chain", "channel", "store", "rep", "visit", "day", "category", "brand", "product",
-            "task", "currency",
+            "task", "currency", "own",
         ][self as usize]
+    }
+
+    /// True if all facings of a visit's category have the same value.
+    pub(crate) fn is_of_shelf(self) -> bool {
+        self.is_of_visit() || self == Dimension::Category
     }
 
     /// True if all rows of a visit have the same value.
@@ -162,6 +170,28 @@ pub struct Query {
     pub offset: Option<u32>,
 }
 
+/// What a view counts. Only through this may a query's dimensions change how a row counts: so the groups of one query
+/// add up to those of a coarser one at the same level.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Level {
+    Visits,
+    Shelves,
+    Brands,
+    Products,
+}
+
+impl Level {
+    pub fn of(view: View, dimensions: &[Dimension]) -> Level {
+        match view {
+            View::Execution if dimensions.iter().all(|by| by.is_of_visit()) => Level::Visits,
+            View::Share if dimensions.contains(&Dimension::Product) => Level::Products,
+            View::Share if dimensions.contains(&Dimension::Brand) => Level::Brands,
+            View::Share => Level::Shelves,
+            _ => Level::Products,
+        }
+    }
+}
+
 /// A query that was checked, with its defaults.
 pub(crate) struct Plan {
     pub view: View,
@@ -170,7 +200,6 @@ pub(crate) struct Plan {
     pub to: Date,
     pub by: Vec<Dimension>,
     pub filters: Vec<(Dimension, String)>,
-    pub own: Option<bool>,
     pub sort: Option<Sort>,
     pub limit: usize,
     pub offset: usize,
@@ -222,6 +251,7 @@ impl Plan {
             (Dimension::Product, query.product),
             (Dimension::Task, query.task),
             (Dimension::Currency, query.currency),
+            (Dimension::Own, query.own.map(|own| own.to_string())),
         ];
         let mut plan = Plan {
             view,
@@ -233,7 +263,6 @@ impl Plan {
                 .into_iter()
                 .filter_map(|(by, value)| Some((by, value?)))
                 .collect(),
-            own: query.own,
             sort: query.sort,
             limit: limit as usize,
             offset: query.offset.unwrap_or(0) as usize,
@@ -244,8 +273,9 @@ impl Plan {
         if plan.uses(Dimension::Currency) && view != View::Prices {
             return invalid("currency", "only the view prices has currencies");
         }
-        if view == View::Share && !plan.uses(Dimension::Brand) && !plan.uses(Dimension::Product) {
-            plan.own = plan.own.or(Some(true));
+        let whose = [Dimension::Brand, Dimension::Product, Dimension::Own];
+        if view == View::Share && !whose.into_iter().any(|by| plan.uses(by)) {
+            plan.filters.push((Dimension::Own, true.to_string()));
         }
         Ok(plan)
     }
@@ -260,6 +290,10 @@ impl Plan {
 
     pub fn uses(&self, dimension: Dimension) -> bool {
         self.dimensions().any(|used| used == dimension)
+    }
+
+    pub fn level(&self) -> Level {
+        Level::of(self.view, &Vec::from_iter(self.dimensions()))
     }
 
     /// The first day of the period that has this day.
@@ -279,7 +313,7 @@ impl Plan {
 }
 
 impl Period {
-    fn first_day(self, day: Date) -> Date {
+    pub(crate) fn first_day(self, day: Date) -> Date {
         match self {
             Period::Week => day.saturating_sub(day.weekday().to_monday_zero_offset().days()),
             Period::Month => day.first_of_month(),
@@ -287,7 +321,7 @@ impl Period {
         }
     }
 
-    fn last_day(self, day: Date) -> Date {
+    pub(crate) fn last_day(self, day: Date) -> Date {
         match self {
             Period::Week => self.first_day(day).saturating_add(6.days()),
             Period::Month => day.last_of_month(),

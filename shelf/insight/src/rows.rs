@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use crate::InsightError;
-use crate::file::Reader;
+use crate::file::{Reader, damaged};
 use crate::query::Dimension;
 use crate::tables::Table;
 
@@ -15,6 +15,8 @@ pub(crate) struct Dictionary {
     pub words: Vec<String>,
     /// What stores and products are called, in the newest file that has them.
     pub names: HashMap<u32, String>,
+    /// False if the answer shows no names, so that none are collected.
+    pub has_names: bool,
 }
 
 impl Dictionary {
@@ -39,7 +41,14 @@ pub(crate) struct Rows {
     /// By dimension; empty if it was not asked for.
     codes: [Vec<u32>; Dimension::COUNT],
     /// In the order in which they were asked for.
-    pub numbers: Vec<Vec<u64>>,
+    numbers: Vec<Numbers>,
+}
+
+/// A column of numbers, in one of two lists. In most columns each takes one byte, and needs no decoding.
+#[derive(Default)]
+struct Numbers {
+    small: Vec<u8>,
+    large: Vec<u64>,
 }
 
 impl Rows {
@@ -48,8 +57,17 @@ impl Rows {
         self.codes[dimension as usize][row]
     }
 
-    pub fn get<const N: usize>(&self, row: usize) -> [u64; N] {
-        std::array::from_fn(|column| self.numbers[column][row])
+    /// For each column of numbers, a function from a row to its number.
+    #[inline]
+    pub fn numbers<const N: usize>(&self) -> [impl Fn(usize) -> u64; N] {
+        std::array::from_fn(|column| {
+            let (small, large) = (&self.numbers[column].small[..], &self.numbers[column].large[..]);
+            move |row: usize| {
+                small
+                    .get(row)
+                    .map_or_else(|| large[row], |small| u64::from(*small))
+            }
+        })
     }
 }
 
@@ -68,7 +86,13 @@ impl Dictionaries {
             }
         }
         for name in numbers {
-            rows.numbers.push(file.column(table, name)?);
+            let (column, mut numbers) = (file.encoded(table, name)?, Numbers::default());
+            if column.bytes.len() == column.rows {
+                numbers.small = column.bytes;
+            } else {
+                numbers.large = column.map(|_, number| number);
+            }
+            rows.numbers.push(numbers);
         }
         Ok(rows)
     }
@@ -80,19 +104,29 @@ impl Dictionaries {
         dimension: Dimension,
     ) -> Result<Vec<u32>, InsightError> {
         let dictionary = &mut self.0[dimension as usize];
-        let (mut known, mut unnamed) = (vec![None; file.words.len()], Vec::new());
-        let has_names = matches!(dimension, Dimension::Store | Dimension::Product);
-        let column = file.column(table, dimension.name())?;
-        let code = |(row, word): (usize, &u64)| {
-            *known[*word as usize].get_or_insert_with(|| {
-                let code = dictionary.code(file.word(*word));
-                if has_names && !dictionary.names.contains_key(&code) {
+        let column = file.encoded(table, dimension.name())?;
+        if dimension == Dimension::Own {
+            let codes = ["false", "true"].map(|word| dictionary.code(word));
+            return Ok(column.map(|_, flag| codes[usize::from(flag == 1)]));
+        }
+        let (mut known, mut unnamed, mut is_damaged) = (vec![None; file.words().len()], Vec::new(), false);
+        let codes = column.map(|row, word| match known.get_mut(word as usize) {
+            Some(Some(code)) => *code,
+            Some(new) => {
+                let code = dictionary.code(file.word(word));
+                if dictionary.has_names && !dictionary.names.contains_key(&code) {
                     unnamed.push((code, row));
                 }
-                code
-            })
-        };
-        let codes = column.iter().enumerate().map(code).collect();
+                *new.insert(code)
+            }
+            None => {
+                is_damaged = true;
+                0
+            }
+        });
+        if is_damaged {
+            return Err(damaged(dimension.name()));
+        }
         if !unnamed.is_empty() {
             let names = file.column(table, &format!("{}_name", dimension.name()))?;
             let named = unnamed

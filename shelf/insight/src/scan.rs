@@ -11,7 +11,8 @@ use crate::InsightError;
 use crate::day::Day;
 use crate::file::Reader;
 use crate::groups::{ByKey, Counted, Groups, Key};
-use crate::query::{Dimension, Plan, Query, View};
+use crate::prices::Prices;
+use crate::query::{Dimension, Level, Plan, Query, View};
 use crate::rows::{Dictionaries, Rows};
 use crate::tables::{MISSING, NOT_CHECKED, PRESENT, Table, VERDICTS, WHOLE};
 
@@ -21,6 +22,7 @@ const GROUPS_MAX: usize = 1_000_000;
 /// A view that is being computed. It holds one day and the sums, however many days there are.
 pub struct Scan {
     pub(crate) plan: Plan,
+    pub(crate) level: Level,
     pub(crate) dictionaries: Dictionaries,
     pub(crate) groups: Groups,
     /// For [`View::Share`], all facings of a group's shelves, by [`Scan::shelves_of`].
@@ -31,8 +33,8 @@ pub struct Scan {
     period: Date,
     /// By store, in this period.
     counted: Vec<Counted>,
-    /// This period's prices: where the group's sums begin in the upper half, and the price in the lower.
-    prices: Vec<u64>,
+    /// Of this period.
+    pub(crate) prices: Prices,
 }
 
 /// Dimensions with their places in a key, and filters with their codes.
@@ -66,7 +68,7 @@ impl Selection {
 /// The columns of one file that the view needs.
 struct Loaded {
     visits: Rows,
-    /// Of [`Scan::table`]. The first number is `own`.
+    /// Of [`Scan::table`].
     rows: Rows,
     /// For [`View::Share`], the facings of each category.
     categories: Rows,
@@ -86,7 +88,11 @@ struct Visit<'a> {
 impl Scan {
     /// Checks a query. `newest` is its last day if it names none.
     pub fn new(view: View, query: Query, newest: Date) -> Result<Scan, InsightError> {
-        let plan = Plan::new(view, query, newest)?;
+        Plan::new(view, query, newest).map(Scan::of)
+    }
+
+    pub(crate) fn of(plan: Plan) -> Scan {
+        let view = plan.view;
         let mut dictionaries = Dictionaries::default();
         // Code 0 is the unknown store.
         dictionaries.0[Dimension::Store as usize].code("");
@@ -98,6 +104,7 @@ impl Scan {
             .filter(|(_, by)| **by != Dimension::Day)
         {
             selections[usize::from(by.is_of_visit())].by.push((at, *by));
+            dictionaries.0[*by as usize].has_names = matches!(by, Dimension::Store | Dimension::Product);
         }
         for (by, value) in &plan.filters {
             let code = dictionaries.0[*by as usize].code(value);
@@ -106,7 +113,8 @@ impl Scan {
                 .push((*by, code));
         }
         let [of_rows, of_visits] = selections;
-        Ok(Scan {
+        Scan {
+            level: plan.level(),
             period: plan.to,
             plan,
             dictionaries,
@@ -115,8 +123,8 @@ impl Scan {
             groups: Groups::new(view),
             facings: ByKey::default(),
             counted: Vec::new(),
-            prices: Vec::new(),
-        })
+            prices: Prices::default(),
+        }
     }
 
     /// The days that the scan needs. They include the period before the first, for comparison.
@@ -126,25 +134,27 @@ impl Scan {
 
     /// Adds one of [`Scan::days`]. The newest must come first.
     pub fn add(&mut self, date: Date, day: &Day<'_>) -> Result<(), InsightError> {
-        let period = self.plan.period_of(date);
-        if period != self.period {
-            self.end_period();
-            self.period = period;
-        }
         let mut key = Key {
-            period,
+            period: self.go_to(date),
             codes: Default::default(),
         };
         if let Some(at) = self.plan.by.iter().position(|by| *by == Dimension::Day) {
             key.codes[at] = self.dictionaries.0[Dimension::Day as usize].code(&date.to_string());
         }
-        let files = day.files.iter().map(|file| self.load(file));
-        let files = files.collect::<Result<Vec<_>, _>>()?;
-        let stores = self.dictionaries.0[Dimension::Store as usize].words.len();
         let (mut counted, table) = (std::mem::take(&mut self.counted), self.table());
-        counted.resize(stores, Counted::default());
+        // A file is unpacked only from its first visit to its last, which saves memory and misses of the cache.
+        let mut files: Vec<Option<Loaded>> = day.files.iter().map(|_| None).collect();
+        let mut last = vec![0; files.len()];
+        day.visits.iter().for_each(|(at, index)| last[*at] = *index);
         for &(at, index) in &day.visits {
-            let file = &files[at];
+            let file = match &mut files[at] {
+                Some(file) => file,
+                none => none.insert(self.load(&day.files[at])?),
+            };
+            counted.resize_with(
+                self.dictionaries.0[Dimension::Store as usize].words.len(),
+                Counted::default,
+            );
             // Each visit without a store counts as a store of its own.
             counted[0] = Counted::default();
             let visit = Visit {
@@ -163,8 +173,25 @@ impl Scan {
                     self.add_stock(visit)
                 }
             }
+            if index == last[at] {
+                files[at] = None;
+            }
         }
         self.counted = counted;
+        self.check_size()
+    }
+
+    /// Moves on to the period that has this day, and returns its first day.
+    pub(crate) fn go_to(&mut self, date: Date) -> Date {
+        let period = self.plan.period_of(date);
+        if period != self.period {
+            self.end_period();
+            self.period = period;
+        }
+        period
+    }
+
+    pub(crate) fn check_size(&self) -> Result<(), InsightError> {
         if self.groups.starts.len() > GROUPS_MAX {
             let why = format!("this makes more than {GROUPS_MAX} rows; add a filter, or ask for less time");
             return Err(InsightError::Invalid("by", why));
@@ -175,7 +202,7 @@ impl Scan {
     /// The table whose rows the view adds up.
     fn table(&self) -> Table {
         match self.plan.view {
-            View::Share if !self.plan.uses(Dimension::Product) => Table::Shares,
+            View::Share if self.level != Level::Products => Table::Shares,
             View::Execution => Table::Actions,
             _ => Table::Products,
         }
@@ -185,8 +212,8 @@ impl Scan {
         let (view, table) = (self.plan.view, self.table());
         let (once_by, numbers): (_, &[&str]) = match view {
             View::Share => (Dimension::Category, &["own", "facings", "target"]),
-            View::Prices => (Dimension::Product, &["own", "price", "agreed_price", "price_ok"]),
-            View::Execution => (Dimension::Product, &["own", "answer"]),
+            View::Prices => (Dimension::Product, &["price", "agreed_price", "price_ok"]),
+            View::Execution => (Dimension::Product, &["answer"]),
             _ => (Dimension::Product, &["own", "must_stock", "status"]),
         };
         let figures = [
@@ -222,25 +249,20 @@ impl Scan {
     /// Where the sums of a row's group begin; `None` if a filter rejects the row.
     #[inline]
     fn group(&mut self, visit: Option<Key>, rows: &Rows, row: usize) -> Option<usize> {
-        if self
-            .plan
-            .own
-            .is_some_and(|own| u64::from(own) != rows.numbers[0][row])
-        {
-            return None;
-        }
         Some(self.groups.start(self.of_rows.key(visit?, rows, row)?))
     }
 
     fn add_stock(&mut self, visit: Visit<'_>) {
         let (view, rows) = (self.plan.view, &visit.file.rows);
+        let [own, must_stock, status] = rows.numbers();
         for row in visit.rows {
-            let [own, must_stock, status] = rows.get(row);
-            let (must_stock, is_checked) = (must_stock == 1, status != NOT_CHECKED);
+            let must_stock = must_stock(row) == 1;
             // Nobody looks for other makers' products, so they are never absent.
-            if own == 0 && !must_stock {
+            if own(row) == 0 && !must_stock {
                 continue;
             }
+            let status = status(row);
+            let is_checked = status != NOT_CHECKED;
             let is_latest = is_checked && visit.counted.is_first(rows.code(Dimension::Product, row));
             let counts = match view {
                 View::Distribution => is_latest,
@@ -269,26 +291,22 @@ impl Scan {
 
     fn add_prices(&mut self, visit: Visit<'_>) {
         let rows = &visit.file.rows;
+        let [price, agreed, is_ok] = rows.numbers();
         for row in visit.rows {
-            let [_, price, agreed, is_ok] = rows.get(row);
-            if price > 0
+            if price(row) > 0
                 && visit.counted.is_first(rows.code(Dimension::Product, row))
                 && let Some(at) = self.group(visit.key, rows, row)
             {
                 self.prices
-                    .push((at as u64) << 32 | (price - 1).min(u32::MAX.into()));
-                self.groups.add(at + 3, is_ok, agreed > 0);
+                    .add(at, u32::try_from(price(row) - 1).unwrap_or(u32::MAX), 1);
+                self.groups.add(at + 3, is_ok(row), agreed(row) > 0);
             }
         }
     }
 
     fn add_shares(&mut self, visit: Visit<'_>) {
         let Loaded { rows, categories, .. } = visit.file;
-        let is_split = self
-            .plan
-            .by
-            .iter()
-            .any(|by| matches!(by, Dimension::Brand | Dimension::Product));
+        let ([own, facings, target], [all]) = (rows.numbers(), categories.numbers());
         for first in visit.shares {
             let category = categories.code(Dimension::Category, first);
             let is_latest = visit.counted.is_first(category);
@@ -303,12 +321,10 @@ impl Scan {
                 key.codes[at] = category;
             }
             // A shelf without the brand belongs to the denominator too.
-            let [all] = categories.get(first);
+            let all = all(first);
             *self.facings.entry(key).or_default() += all;
-            if !is_split {
-                self.groups.start(key);
-            }
-            let mut has_target = false;
+            // For others' brands, and for ours.
+            let mut has_target = [false; 2];
             for row in visit
                 .rows
                 .clone()
@@ -317,15 +333,15 @@ impl Scan {
                 let Some(at) = self.group(Some(key), rows, row) else {
                     continue;
                 };
-                let [_, facings, target] = rows.get(row);
+                let (facings, has_target) = (facings(row), &mut has_target[usize::from(own(row) == 1)]);
                 self.groups.add(at, facings, false);
-                if let Some(target) = target.checked_sub(1) {
+                if let Some(target) = target(row).checked_sub(1) {
                     self.groups
                         .add(at + 1, facings * u64::from(WHOLE) >= target * all, true);
                     // The targets of several brands on one shelf add up.
                     self.groups
-                        .add(at + 2, target * all, if has_target { 0 } else { all });
-                    has_target = !is_split;
+                        .add(at + 2, target * all, if *has_target { 0 } else { all });
+                    *has_target = self.level == Level::Shelves;
                 }
             }
         }
@@ -334,20 +350,17 @@ impl Scan {
     /// The key under which [`Scan::facings`] has the denominator of a group.
     pub(crate) fn shelves_of(&self, mut key: Key) -> Key {
         for (code, by) in key.codes.iter_mut().zip(&self.plan.by) {
-            if matches!(by, Dimension::Brand | Dimension::Product) {
+            if !by.is_of_shelf() {
                 *code = 0;
             }
         }
         key
     }
 
-    /// True if the query is about whole visits, and not about some of their products or tasks.
-    pub(crate) fn is_of_visits(&self) -> bool {
-        self.plan.own.is_none() && self.of_rows.dimensions().next().is_none()
-    }
-
     fn add_execution(&mut self, visit: Visit<'_>) {
-        let [score, as_planned, planned, found, agreed] = visit.file.visits.get(visit.index);
+        let [score, as_planned, planned, found, agreed] =
+            visit.file.visits.numbers().map(|of| of(visit.index));
+        let [answer] = visit.file.rows.numbers();
         let sums = [
             [score.saturating_sub(1), score.min(1)],
             [as_planned, planned],
@@ -355,7 +368,7 @@ impl Scan {
         ];
         for (figure, [count, of]) in sums.into_iter().enumerate() {
             if of > 0
-                && self.is_of_visits()
+                && self.level == Level::Visits
                 && visit.counted.is_first(figure as u32)
                 && let Some(key) = visit.key
             {
@@ -365,9 +378,8 @@ impl Scan {
         }
         for row in visit.rows {
             if let Some(at) = self.group(visit.key, &visit.file.rows, row) {
-                let [_, answer] = visit.file.rows.get(row);
                 for (figure, verdict) in (sums.len()..).zip(VERDICTS) {
-                    self.groups.add(at + figure, answer == verdict, true);
+                    self.groups.add(at + figure, answer(row) == verdict, true);
                 }
             }
         }
@@ -375,19 +387,6 @@ impl Scan {
 
     pub(crate) fn end_period(&mut self) {
         self.counted.clear();
-        self.prices.sort_unstable();
-        for prices in self.prices.chunk_by(|one, other| one >> 32 == other >> 32) {
-            let (at, last) = ((prices[0] >> 32) as usize, prices.len() - 1);
-            let price = |at: usize| prices[at] & u64::from(u32::MAX);
-            let twice = [
-                price(last / 2) + price(last.div_ceil(2)),
-                2 * price(0),
-                2 * price(last),
-            ];
-            for (figure, twice) in twice.into_iter().enumerate() {
-                self.groups.sums[at + figure] = [twice, prices.len() as u64];
-            }
-        }
-        self.prices.clear();
+        self.prices.settle(&mut self.groups);
     }
 }

@@ -3,6 +3,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
+mod sums;
+
 const MONDAY: Date = date(2026, 11, 2);
 
 /// A report with these products, each as SKU, status, price and currency.

@@ -11,12 +11,12 @@ use rebound_core::command::Finish;
 use rebound_core::query::{FactEnvironments, NewReports};
 use rebound_core::reply::RequestError;
 use rebound_core::types::{EntryId, Time};
-use rebound_insight::{File, InsightError};
+use rebound_insight::{DayFiles, Days, File, InsightError, Stored};
 use rebound_service::backend::{Digest, FileError, FileStore, Name, NodeError, Receivers};
 use rebound_service::documents::DocumentStore;
 use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, ErrorCode, Service};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::catalogues::Catalogues;
@@ -24,6 +24,8 @@ use crate::revisions::Revisions;
 use crate::threads::Threads;
 
 mod keeper;
+mod scans;
+mod sums;
 
 const PREFIX: &str = "facts/";
 const PROGRESS: &str = "facts/progress";
@@ -41,36 +43,9 @@ pub struct Facts {
     pub(crate) turns: Arc<Semaphore>,
     /// Held from reading a day's list until its new one is written.
     pub(crate) writing: Mutex<()>,
+    /// The environments that may need new sums, each with the digests of sums that could not be read.
+    unsummed: Mutex<BTreeMap<String, Vec<String>>>,
 }
-
-/// A file of facts in the store.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stored {
-    pub digest: String,
-    pub visits: usize,
-    pub bytes: u64,
-}
-
-/// The files of one day.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct DayFiles {
-    /// Those of real visits, in the order in which they were written.
-    pub files: Vec<Stored>,
-    pub invented: Vec<Stored>,
-    /// True if the files were merged after the day's last change.
-    pub merged: bool,
-    /// True if the bucket has the day as it is now.
-    pub copied: bool,
-}
-
-impl DayFiles {
-    pub fn all(&self) -> Vec<Stored> {
-        [&self.invented[..], &self.files].concat()
-    }
-}
-
-pub(crate) type Days = BTreeMap<Date, DayFiles>;
 
 /// The reports that are not among the facts yet.
 pub(crate) struct Backlog {
@@ -97,6 +72,7 @@ impl Facts {
             revisions: revisions.clone(),
             turns: Arc::new(Semaphore::new((processors / 2).clamp(1, VIEWS_MAX))),
             writing: Mutex::default(),
+            unsummed: Mutex::default(),
         }
     }
 
@@ -225,11 +201,16 @@ impl Facts {
         Ok(backlog)
     }
 
-    /// The files that the sweep must keep.
-    pub async fn used(&self, environment: &str) -> Result<Vec<Digest>, NodeError> {
+    /// The files that the sweep must keep: those of facts, and those of sums.
+    pub async fn used(&self, environment: &str) -> Result<[Vec<Digest>; 2], NodeError> {
         let days = self.days(environment).await?;
         let files = days.values().flat_map(DayFiles::all);
-        Ok(files.filter_map(|file| file.digest.parse().ok()).collect())
+        let sums = days.values().flat_map(|day| day.sums.values());
+        let sums = sums.flat_map(|sums| sums.files.iter().flatten());
+        Ok([
+            files.filter_map(|file| file.digest.parse().ok()).collect(),
+            sums.filter_map(|digest| digest.parse().ok()).collect(),
+        ])
     }
 
     pub(crate) async fn put(&self, environment: &str, file: File) -> Result<Stored, FileError> {
@@ -254,22 +235,23 @@ impl Facts {
     ) -> Result<Vec<Vec<u8>>, ApiError> {
         let mut all = Vec::new();
         for file in files {
-            let parts = match self
-                .files
-                .get(&Name::new(environment, file.digest.parse()?)?)
-                .await
-            {
+            match self.get(environment, &file.digest).await {
                 Err(missing @ FileError::Missing(_)) => {
                     let why = format!(
                         "the facts of {date} are lost: {missing}. Put the file store back, or run `rebound insight rebuild`"
                     );
                     return Err(ApiError::new(ErrorCode::NotFound, why));
                 }
-                parts => parts?,
-            };
-            all.push(parts.try_collect::<Vec<Bytes>>().await?.concat());
+                content => all.push(content?),
+            }
         }
         Ok(all)
+    }
+
+    async fn get(&self, environment: &str, digest: &str) -> Result<Vec<u8>, FileError> {
+        let name = Name::new(environment, digest.parse()?)?;
+        let parts = self.files.get(&name).await?;
+        Ok(parts.try_collect::<Vec<Bytes>>().await?.concat())
     }
 }
 

@@ -4,22 +4,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
 use rebound_insight::invent::Market;
-use rebound_insight::{Day, Query, Scan, View};
+use rebound_insight::{Query, Scan, View};
 use rebound_proto::v1;
 use rebound_service::authz::{ADMIN, OPERATE, READ};
 use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, CallContext, calls};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::facts::{DayFiles, Facts, refusal};
+use crate::facts::{Facts, refusal};
 use crate::service::ShelfService;
 
 /// How long a view waits for its turn.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(45);
-/// How many days' files a view fetches at once.
-const DAYS_AHEAD: usize = 16;
 /// Longest answer, in bytes. It must fit into one message.
 const ANSWER_BYTES_MAX: usize = 7 * 1024 * 1024;
 
@@ -61,30 +58,13 @@ async fn view(
         .range(..=tomorrow)
         .next_back()
         .map_or(today, |(date, _)| *date);
-    let mut scan = Scan::new(view, query, newest).map_err(refusal)?;
+    let scan = Scan::new(view, query, newest).map_err(refusal)?;
     days.retain(|date, _| scan.days().contains(date));
     let invented = days.values().any(|day| !day.invented.is_empty());
 
     // The blocking work shares the turn, so it is held until that ends, even if the caller has left.
     let turn = Arc::new(turn(facts).await?);
-    let fetch = |(date, day): (_, DayFiles)| async move {
-        facts
-            .fetch(environment, date, &day.all())
-            .await
-            .map(|files| (date, files))
-    };
-    let mut fetched = stream::iter(days.into_iter().rev())
-        .map(fetch)
-        .buffered(DAYS_AHEAD)
-        .boxed();
-    while let Some(day) = fetched.next().await {
-        let ((date, files), turn) = (day?, turn.clone());
-        let add = move || {
-            let _turn = turn;
-            scan.add(date, &Day::open(&files)?).map(|()| scan)
-        };
-        scan = facts.compute(add).await?;
-    }
+    let scan = facts.scan(environment, scan, &days, today, &turn).await?;
     let json = facts.compute(move || {
         let _turn = turn;
         Ok(serde_json::to_vec(&scan.finish(invented)))

@@ -28,3 +28,4 @@ mod refusals;
 mod seeds;
 mod steps;
 mod stories;
+mod sums;

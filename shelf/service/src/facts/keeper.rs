@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::civil::Date;
-use rebound_insight::{Builder, Day, InsightError, Table, export, files_to_merge};
+use rebound_insight::{
+    Builder, Day, DayFiles, Days, InsightError, Span, Stored, Table, export, files_to_merge,
+};
 use rebound_service::backend::NodeError;
 use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, ErrorCode};
@@ -17,14 +19,14 @@ use rebound_shelf::read::Index;
 use rebound_shelf::report::Report;
 use tokio::time::Instant;
 
-use super::{DayFiles, Days, Facts, Stored};
+use super::Facts;
 
 /// Shortest pause between two rounds.
-const PAUSE: Duration = Duration::from_secs(2);
+pub(super) const PAUSE: Duration = Duration::from_secs(2);
 /// The pause is this many times as long as the round took, so facts get a small part of the leader's time.
-const PAUSE_PER_WORK: u32 = 10;
+pub(super) const PAUSE_PER_WORK: u32 = 10;
 /// Longest pause. After a failed round the pause doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How often all environments are looked at, also those without a new report.
 const ALL_EVERY: Duration = Duration::from_secs(600);
 /// How many reports are taken in before the progress is noted.
@@ -41,6 +43,10 @@ struct Known {
 impl Facts {
     /// Keeps the facts of the last `days` days up to date. This server must lead.
     pub(crate) async fn lead(&self, days: u32) {
+        futures_util::future::join(self.keep_days(days), self.keep_sums()).await;
+    }
+
+    async fn keep_days(&self, days: u32) {
         // The environments that have new reports, and those whose days are to be closed.
         let (mut new, mut to_close) = (BTreeSet::new(), BTreeSet::new());
         let (mut all_at, mut pause) = (Instant::now(), PAUSE);
@@ -105,6 +111,9 @@ impl Facts {
             days.into_keys().map(|date| (date, DayFiles::default())).collect(),
         )
         .await?;
+        if !Span::due(&kept, today, &[]).is_empty() {
+            self.want_sums(environment, None).await;
+        }
         let mut outcome = Ok(());
         for (date, mut day) in kept {
             if date >= today || day.files.is_empty() {
@@ -256,7 +265,7 @@ impl Facts {
     }
 }
 
-fn failed(environment: &str, why: &str, what: &str) {
+pub(super) fn failed(environment: &str, why: &str, what: &str) {
     metrics::counter!("rebound_insight_failures_total").increment(1);
     tracing::warn!(environment, why, "{what}");
 }

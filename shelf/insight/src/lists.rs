@@ -1,0 +1,157 @@
+//! Which files hold the facts of a day and the sums of a period, and whether those sums are current. Start with
+//! [`Span`].
+
+use std::collections::BTreeMap;
+
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::query::Period;
+use crate::scan::Scan;
+use crate::sums::{CUTS, method};
+
+/// Fewest visits of a period that gets sums. A scan of fewer takes milliseconds.
+const SUMMED_VISITS_MIN: usize = 2_000;
+
+/// A file of facts in the store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stored {
+    /// Its name.
+    pub digest: String,
+    /// How many visits it has.
+    pub visits: usize,
+    /// Its length.
+    pub bytes: u64,
+}
+
+/// The files of one day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DayFiles {
+    /// Those of real visits, in the order in which they were written.
+    pub files: Vec<Stored>,
+    /// Those of invented visits.
+    pub invented: Vec<Stored>,
+    /// True if the files were merged after the day's last change.
+    pub merged: bool,
+    /// True if the bucket has the day as it is now.
+    pub copied: bool,
+    /// One day of a week or month lists its sums. Earlier versions ignore this field, and drop it when they write.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sums: BTreeMap<Period, StoredSums>,
+}
+
+impl DayFiles {
+    /// The files of facts, in the order for [`crate::Day::open`].
+    pub fn all(&self) -> Vec<Stored> {
+        [&self.invented[..], &self.files].concat()
+    }
+}
+
+/// The files of each day that has some.
+pub type Days = BTreeMap<Date, DayFiles>;
+
+/// The files with the sums of one period.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredSums {
+    /// A hash of the facts and the method that gave them.
+    source: String,
+    /// A digest for each of [`Span::scans`]; `None` if its sums were too large.
+    pub files: Vec<Option<String>>,
+}
+
+/// One period with its facts.
+pub struct Span {
+    pub(crate) period: Period,
+    pub(crate) first: Date,
+    pub(crate) source: String,
+    /// The days that have facts, the newest first. There is at least one.
+    pub days: Vec<(Date, DayFiles)>,
+}
+
+impl Span {
+    /// Splits days into periods, the newest first.
+    pub(crate) fn split<'a>(
+        period: Period,
+        days: impl DoubleEndedIterator<Item = (&'a Date, &'a DayFiles)>,
+    ) -> Vec<Span> {
+        let days = Vec::from_iter(days.rev().map(|(date, day)| (*date, day.clone())));
+        let method = method();
+        let span = |days: &[(Date, DayFiles)]| {
+            let mut source = format!("{method} {period:?}");
+            for (date, day) in days {
+                source.extend(day.all().iter().map(|file| format!(" {date} {}", file.digest)));
+            }
+            Span {
+                period,
+                first: period.first_day(days[0].0),
+                source: format!("{:032x}", xxh3_128(source.as_bytes())),
+                days: days.to_vec(),
+            }
+        };
+        days.chunk_by(|one, other| {
+            period == Period::All || period.first_day(one.0) == period.first_day(other.0)
+        })
+        .map(span)
+        .collect()
+    }
+
+    /// The weeks and months that need new sums, the newest first. `bad` has digests of sums that could not be read.
+    pub fn due(days: &Days, today: Date, bad: &[String]) -> Vec<Span> {
+        let all = [Period::Month, Period::Week].map(|period| Span::split(period, days.iter()));
+        let mut due = Vec::from_iter(all.into_iter().flatten().filter(|span| span.is_due(today, bad)));
+        due.sort_by_key(|span| std::cmp::Reverse(span.days[0].0));
+        due
+    }
+
+    /// True if the period needs new sums. One that still runs gets none: its next visit would make them stale.
+    pub fn is_due(&self, today: Date, bad: &[String]) -> bool {
+        let files = self.days.iter().flat_map(|(_, day)| day.all());
+        self.period != Period::All
+            && self.period.last_day(self.first) < today
+            && files.map(|file| file.visits).sum::<usize>() >= SUMMED_VISITS_MIN
+            && self
+                .current()
+                .is_none_or(|sums| sums.files.iter().flatten().any(|digest| bad.contains(digest)))
+    }
+
+    fn current(&self) -> Option<&StoredSums> {
+        let mut listed = self.days.iter().filter_map(|(_, day)| day.sums.get(&self.period));
+        listed.find(|sums| sums.source == self.source)
+    }
+
+    /// The digest of current sums that this scan can take in place of the days.
+    pub fn sums_for(&self, scan: &Scan) -> Option<String> {
+        let cuts = CUTS.iter().zip(&self.current()?.files);
+        cuts.filter(|(cut, _)| cut.answers(scan))
+            .find_map(|(_, file)| file.clone())
+    }
+
+    /// The scans that make the period's sums. Give each the days, and then call [`Scan::into_sums`].
+    pub fn scans(&self) -> Vec<Scan> {
+        CUTS.iter().map(|cut| cut.scan(self)).collect()
+    }
+
+    /// The day that lists the sums. It stays the same, so that new sums replace the old.
+    pub fn listed_on(&self) -> Date {
+        let listing = self
+            .days
+            .iter()
+            .find(|(_, day)| day.sums.contains_key(&self.period));
+        listing.unwrap_or(&self.days[0]).0
+    }
+
+    /// Lists the files of [`Span::scans`] in the day [`Span::listed_on`].
+    pub fn list(&self, day: &mut DayFiles, files: Vec<Option<String>>) {
+        let source = self.source.clone();
+        day.sums.insert(self.period, StoredSums { source, files });
+    }
+}
+
+impl Scan {
+    /// The periods that the scan needs, the newest first.
+    pub fn spans(&self, days: &Days) -> Vec<Span> {
+        Span::split(self.plan.period, days.range(self.days()))
+    }
+}
