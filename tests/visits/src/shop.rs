@@ -64,6 +64,8 @@ pub fn photo(tenant: &str, rng: &mut impl Rng) -> Bytes {
         );
         for facing in 0..2 {
             let (left, top) = (100 + (group % 2 * 2 + facing) * 200, 100 + group / 2 * 400);
+            // A report takes two photos with the same boxes for one.
+            let left = left + rng.random_range(0..8);
             objects.push(json!({
                 "class": "product", "confidence": 0.9, "box": [left, top, left + 190, top + 300], "group": group,
                 "candidates": [{"sku": sku.to_string(), "score": score}],
