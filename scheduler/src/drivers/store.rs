@@ -127,7 +127,9 @@ pub struct Store {
     disk: Arc<Disk>,
     identity: Identity,
     sync_mark: SyncMark,
-    /// Bounds the archive; `None`: it keeps all entries that are cut from the log.
+    /// Whether the archive keeps all entries that are cut from the log.
+    archive: bool,
+    /// Set if the archive keeps only the newest.
     backlog: Option<backlog::Backlog>,
     /// Index and term of the last entry that was cut from the log, or replaced by an installed snapshot.
     compacted: (Index, Term),
@@ -210,10 +212,11 @@ impl Store {
             open: watch::Sender::new(()),
         });
         Ok(Store {
-            backlog: (!archive).then(|| backlog::Backlog::of(&disk, compacted.0)),
             disk,
             identity,
             sync_mark,
+            archive,
+            backlog: None,
             compacted,
             last: compacted.0,
         })
@@ -367,11 +370,7 @@ impl Store {
 
     /// Cuts the log up to an applied entry. If entries are archived, this takes several batches, so that none is large.
     fn cut_log(&mut self, (index, term): (Index, Term)) {
-        if self
-            .backlog
-            .as_ref()
-            .is_some_and(|backlog| backlog.bytes_max(&self.disk) == 0)
-        {
+        if !self.archive && !self.has_backlog() {
             let mut batch = WriteBatch::default();
             let end = (index + 1).to_be_bytes();
             batch.delete_range_cf(family(&self.disk.db, LOG), &0u64.to_be_bytes()[..], &end[..]);

@@ -27,9 +27,7 @@ pub(super) fn recover(
         &config.store,
         config.log.archive,
     )?;
-    if config.backups.is_on() {
-        store.keep_backlog();
-    }
+    store.keep_backlog(config.backups.is_on());
     let found = store.recover()?;
     let (applied, entries): (Index, usize) = (found.state.applied(), found.entries.len());
     let Identity {

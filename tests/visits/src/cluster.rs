@@ -84,7 +84,7 @@ impl Machine {
             false,
         )
         .unwrap();
-        store.keep_backlog();
+        store.keep_backlog(true);
         Machine {
             config: Arc::new(config),
             store: Arc::new(Mutex::new(store)),

@@ -14,7 +14,7 @@ use rebound_shelf_service::shelf::Shelf;
 use crate::app::{App, call};
 use crate::cluster::{Cluster, Setup};
 use crate::shop::{self, TENANTS};
-use crate::world::{MINUTE, simulate};
+use crate::world::simulate;
 
 /// How far a count may be from its figure below, in percent.
 const TOLERANCE: u64 = 5;
@@ -98,11 +98,11 @@ fn assert_costs(expected: [(Cost, u64); 5], work: impl AsyncFn(&App, u64)) {
 fn ten_jobs_of_twelve_tasks_cost_what_they_did() {
     use Cost::*;
     let expected = [
-        (Allocations, 1),
-        (Requests, 1),
-        (Entries, 1),
-        (Records, 1),
-        (Bytes, 1),
+        (Allocations, 28_719),
+        (Requests, 88),
+        (Entries, 195),
+        (Records, 1_329),
+        (Bytes, 109_644),
     ];
     assert_costs(expected, async |app, number| {
         let spec = || v1::JobSpec {
@@ -154,11 +154,11 @@ fn ten_jobs_of_twelve_tasks_cost_what_they_did() {
 fn ten_visits_of_twelve_photos_cost_what_they_did() {
     use Cost::*;
     let expected = [
-        (Allocations, 2),
-        (Requests, 2),
-        (Entries, 2),
-        (Records, 2),
-        (Bytes, 2),
+        (Allocations, 480_918),
+        (Requests, 1_617),
+        (Entries, 1_212),
+        (Records, 7_680),
+        (Bytes, 1_760_673),
     ];
     assert_costs(expected, async |app, number| {
         let (visit, mut rng) = (format!("v{number}"), SmallRng::seed_from_u64(number));
@@ -169,17 +169,18 @@ fn ten_visits_of_twelve_photos_cost_what_they_did() {
                 .unwrap();
         }
         app.close(&visit).await;
-        call!(
-            app,
-            Shelf.watch_visit,
-            WatchVisitRequest {
-                visit: &visit,
-                until_finished: true,
-                timeout_us: MINUTE
-            }
-        )
-        .unwrap();
+        let watch = async || {
+            call!(
+                app,
+                Shelf.watch_visit,
+                WatchVisitRequest {
+                    visit: &visit,
+                    until_finished: true
+                }
+            )
+        };
+        while watch().await.unwrap().visit.unwrap().state() != v1::VisitState::Complete {}
         let report = app.report(&visit, 0).await.unwrap();
-        assert!(report.complete && report.photos.total == 12);
+        assert_eq!((report.complete, report.photos.total), (true, 12));
     });
 }

@@ -491,7 +491,11 @@ mod tests {
             open(dir.path()),
             Name::new("north", Digest::of(b"whole")).unwrap(),
         );
-        let put = folder.put(&name, parts::of_bytes("who".into())).await;
+        // So many parts reach the disk before their end.
+        let many = std::iter::repeat_n(Ok("who".into()), WAITING_MAX);
+        let put = folder
+            .put(&name, Box::pin(futures_util::stream::iter(many)))
+            .await;
         assert!(matches!(put, Err(FileError::Damaged(_))), "{put:?}");
         assert!(folder.list(None).await.unwrap().is_empty() && folder.used().is_empty());
         assert_eq!(std::fs::read_dir(folder.root.join(INCOMING)).unwrap().count(), 0);

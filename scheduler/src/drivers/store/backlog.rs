@@ -30,7 +30,7 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// What earlier runs have left, up to the entry `last`. Each file counts as a batch.
-    pub(super) fn of(disk: &Disk, last: Index) -> Backlog {
+    fn of(disk: &Disk, last: Index, for_backups: u64) -> Backlog {
         let files = disk
             .db
             .live_files()
@@ -47,11 +47,11 @@ impl Backlog {
         Backlog {
             bytes: batches.iter().map(|(_, bytes)| bytes).sum(),
             batches: batches.into(),
-            for_backups: 0,
+            for_backups,
         }
     }
 
-    pub(super) fn bytes_max(&self, disk: &Disk) -> u64 {
+    fn bytes_max(&self, disk: &Disk) -> u64 {
         self.for_backups
             .max(disk.large_history().unwrap_or(0) * HISTORY_PERCENT / 100)
     }
@@ -72,15 +72,20 @@ impl Backlog {
 }
 
 impl Store {
-    /// Keeps cut entries for backups, however small the history is.
-    pub fn keep_backlog(&mut self) {
-        self.keep_backlog_of(BACKLOG_BYTES);
+    /// Keeps the newest of the entries that are cut from the log, unless the archive keeps them all. A restore must not
+    /// ask for that: it cuts entries that it has never written.
+    pub fn keep_backlog(&mut self, has_backups: bool) {
+        self.keep_backlog_of(if has_backups { BACKLOG_BYTES } else { 0 });
     }
 
-    fn keep_backlog_of(&mut self, bytes: u64) {
-        if let Some(backlog) = &mut self.backlog {
-            backlog.for_backups = bytes;
-        }
+    fn keep_backlog_of(&mut self, for_backups: u64) {
+        self.backlog = (!self.archive).then(|| Backlog::of(&self.disk, self.compacted.0, for_backups));
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        self.backlog
+            .as_ref()
+            .is_some_and(|backlog| backlog.bytes_max(&self.disk) > 0)
     }
 
     /// Extends a batch that archives entries up to `last`, so that it deletes those that are too many.
@@ -167,6 +172,34 @@ mod tests {
     use super::*;
     use crate::config::StoreConfig;
     use crate::drivers::store::identity::Identity;
+
+    #[test]
+    fn beside_a_large_history_only_a_running_server_keeps_cut_entries() {
+        let (dir, config) = (tempfile::tempdir().unwrap(), StoreConfig::default());
+        Store::init(dir.path(), &Identity::draw("c-1".into(), 1, Vec::new()), &config).unwrap();
+        let mut store = Store::open(dir.path(), "c", 1, &config, false).unwrap();
+        let reader = Reader::new(store.disk.clone(), 0);
+        assert!(reader.prefers_snapshots());
+        let noise = Vec::from_iter(rand::random_iter::<u8>().take(1 << 20));
+        for key in 0..=HISTORY_BYTES_MIN >> 20 {
+            store
+                .disk
+                .db
+                .put_cf(store.disk.kept(), key.to_be_bytes(), &noise)
+                .unwrap();
+        }
+        store.disk.db.flush_cf(store.disk.kept()).unwrap();
+        // As a restore does.
+        store.write(
+            &Persist {
+                compacted: Some((50, 1)),
+                ..Persist::default()
+            },
+            None,
+        );
+        store.keep_backlog(false);
+        assert!(store.has_backlog() && !reader.prefers_snapshots());
+    }
 
     #[test]
     fn the_newest_cut_entries_can_still_be_read() {
