@@ -118,6 +118,7 @@ impl Server {
             .map_err(StartError::Web)?;
         let clock = Clock::start(config.clock);
         let (store, replica, moved) = recover(&config, &build, &clock, how)?;
+        let sockets = sockets.listen()?;
         let roster = roster(&config, store.identity(), &replica).moved_to(moved, replica.state());
         let roster = Arc::new(roster.of_build(build).calling(credentials.security()));
         let cloud = cloud(&config, roster.cluster())?;

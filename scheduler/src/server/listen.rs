@@ -30,23 +30,33 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent TLS handshakes on the listener for other servers.
 const HANDSHAKES_MAX: usize = 1_024;
 
-/// The server's listening sockets; bound first, so that an address in use is reported before anything starts.
-pub(crate) struct Sockets {
-    pub client: TcpListener,
-    pub peer: TcpListener,
-    pub http: TcpListener,
-    pub web: Option<TcpListener>,
+/// The server's sockets. They are bound first, so that an address in use is reported before anything starts.
+pub(crate) struct Sockets<S> {
+    pub client: S,
+    pub peer: S,
+    pub http: S,
+    pub web: Option<S>,
 }
 
-/// Binds all listening sockets.
-pub(crate) async fn bind(config: &Config) -> Result<Sockets, StartError> {
+/// A socket that still refuses connections.
+pub(crate) struct Bound {
+    field: &'static str,
+    address: String,
+    socket: TcpSocket,
+}
+
+/// Binds all sockets.
+pub(crate) async fn bind(config: &Config) -> Result<Sockets<Bound>, StartError> {
     let bind = async |field, address: &String| {
-        let bound = listen(address).await;
-        bound.map_err(|why| StartError::Listen {
-            field,
-            address: address.clone(),
-            why,
-        })
+        let address = address.clone();
+        match bind_first(&address).await {
+            Ok(socket) => Ok(Bound {
+                field,
+                address,
+                socket,
+            }),
+            Err(why) => Err(StartError::Listen { field, address, why }),
+        }
     };
     Ok(Sockets {
         client: bind("listen.client", &config.listen.client).await?,
@@ -59,26 +69,48 @@ pub(crate) async fn bind(config: &Config) -> Result<Sockets, StartError> {
     })
 }
 
-/// Listens on the first address of `address` (host and port) that can be bound.
-async fn listen(address: &str) -> io::Result<TcpListener> {
+impl Sockets<Bound> {
+    /// Call this once the data is read. Until then a caller is refused and tries another server, instead of waiting here.
+    ///
+    /// The queue of connections has room for all agents, which connect at once after a failover. With the default of 128,
+    /// the kernel would drop most of them, and each would try again only after a second. The kernel caps the queue at
+    /// `net.core.somaxconn`.
+    pub(crate) fn listen(self) -> Result<Sockets<TcpListener>, StartError> {
+        let listen = |Bound {
+                          field,
+                          address,
+                          socket,
+                      }| {
+            socket
+                .listen(CONNECTIONS_MAX as u32)
+                .map_err(|why| StartError::Listen { field, address, why })
+        };
+        Ok(Sockets {
+            client: listen(self.client)?,
+            peer: listen(self.peer)?,
+            http: listen(self.http)?,
+            web: self.web.map(listen).transpose()?,
+        })
+    }
+}
+
+/// Binds the first address of `address` (host and port) that can be bound.
+async fn bind_first(address: &str) -> io::Result<TcpSocket> {
     let mut bound = Err(io::Error::other("the host name has no address"));
     for address in lookup_host(address).await? {
-        bound = bound.or_else(|_| listen_on(address));
+        bound = bound.or_else(|_| bind_to(address));
     }
     bound
 }
 
-/// Like [`TcpListener::bind`], but with room for all agents in the queue of connections that wait to be accepted. All
-/// agents connect at once after a failover. With the default of 128, the kernel would drop most of them, and each would
-/// try again only after a second. The kernel caps the queue at `net.core.somaxconn`.
-fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+fn bind_to(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
-    socket.listen(CONNECTIONS_MAX as u32)
+    Ok(socket)
 }
 
 async fn stopped(mut stop: watch::Receiver<bool>) {
@@ -163,9 +195,22 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn hundreds_of_connections_can_wait_to_be_accepted() {
-        let listener = listen("localhost:0").await.expect("loopback");
-        let address = listener.local_addr().expect("bound");
+    async fn connections_are_refused_at_first_and_then_hundreds_can_wait() {
+        let mut config = crate::server::testing::config();
+        for address in [
+            &mut config.listen.client,
+            &mut config.listen.peer,
+            &mut config.listen.http,
+        ] {
+            *address = "localhost:0".into();
+        }
+        let sockets = bind(&config).await.expect("loopback");
+        let address = sockets.client.socket.local_addr().expect("bound");
+        assert_eq!(
+            TcpStream::connect(address).await.unwrap_err().kind(),
+            io::ErrorKind::ConnectionRefused
+        );
+        let _listening = sockets.listen().expect("bound");
         let mut waiting = Vec::new();
         for count in 0..300 {
             let connected = tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(address)).await;
