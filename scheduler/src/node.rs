@@ -457,8 +457,7 @@ impl Node {
                 peer_bytes: self.peers.queued_bytes(),
                 request_bytes: self.inbox.request_bytes.load(Ordering::Relaxed),
             };
-            telemetry::status(&standing, &queues);
-            metrics::gauge!("rebound_past_visits").set(state.past.sum(|past| past.visits) as f64);
+            telemetry::status(&standing, &queues, state.past.sum(|past| past.visits));
             let off_max = CLOCK_OFF_MAX.saturating_mul(self.clock.rate());
             self.watchdog.check_clock(standing.status.clock_off, off_max);
             self.watchdog

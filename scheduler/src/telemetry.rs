@@ -299,8 +299,9 @@ pub(crate) fn totals(totals: &Totals) {
 }
 
 /// Publishes this server's raft indices, role and load, and the sizes of its queues.
-pub(crate) fn status(standing: &NodeStatus, queues: &Queues) {
+pub(crate) fn status(standing: &NodeStatus, queues: &Queues, past_visits: u64) {
     let status = &standing.status;
+    gauge!("rebound_past_visits").set(past_visits as f64);
     gauge!("rebound_raft_term").set(status.term as f64);
     for (of, index) in [
         ("last", status.last),

@@ -96,7 +96,7 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
     };
     let case = Case::of_file(ctx, &args.scenario, &given)?;
     let (policies, seed) = (case.policies()?, case.seeds().start);
-    // Only JSON has the lower bounds, which take an eighth of the time.
+    // Only JSON has the lower bounds, which take time to compute.
     let has_bounds = matches!(ctx.out.format, Format::Json | Format::Jsonl);
     let play = if has_bounds { Case::run } else { Case::play };
     let one = |policy: &Policy| play(&case, policy, seed);

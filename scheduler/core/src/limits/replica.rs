@@ -59,6 +59,8 @@ pub const PERSISTS_IN_FLIGHT_MAX: usize = 64;
 pub const STALL_MAX: u64 = 3 * SECOND;
 /// Entries from the archive are first sent again if their follower has not answered for this long, in µs.
 pub const CATCH_UP_AGAIN: u64 = SECOND;
+/// That wait doubles up to this, in µs.
+pub const CATCH_UP_AGAIN_MAX: u64 = 16 * SECOND;
 /// Default: when this many applied entries are in the log, the older half of them is deleted.
 pub const LOG_KEEP_ENTRIES: u64 = 100_000;
 /// How long a snapshot in progress keeps the log entries that its receiver will need afterwards, in µs.

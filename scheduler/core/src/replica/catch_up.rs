@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{ProgressState, StateRole};
 
 use super::{MissedEntries, Output, Replica};
-use crate::limits::CATCH_UP_AGAIN;
+use crate::limits::{CATCH_UP_AGAIN, CATCH_UP_AGAIN_MAX};
 use crate::types::{Index, ReplicaId};
 
 impl Replica {
@@ -49,7 +49,7 @@ impl Replica {
             let (first, again) = self.catching_up.entry((to, after)).or_insert((self.elapsed, 0));
             if self.elapsed >= *again {
                 // The wait doubles, or repetitions would fill a slow link.
-                *again = self.elapsed + (self.elapsed - *first).clamp(CATCH_UP_AGAIN, 16 * CATCH_UP_AGAIN);
+                *again = self.elapsed + (self.elapsed - *first).clamp(CATCH_UP_AGAIN, CATCH_UP_AGAIN_MAX);
                 out.missed.push(MissedEntries {
                     to,
                     after,

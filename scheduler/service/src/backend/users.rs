@@ -137,6 +137,11 @@ impl Users {
             if let Err(why) = self.admits(certificate) {
                 return why;
             }
+            if let Who::Server(id) = certificate.name.who
+                && let Err(why) = self.check_member(id)
+            {
+                return why;
+            }
             let left = certificate
                 .until
                 .duration_since(SystemTime::now())
@@ -502,6 +507,17 @@ mod tests {
         apply(&mut state, &users, Command::MemberRemove { server: ReplicaId(2) });
         let accepted = [1, 2, 3].map(|id| users.check_member(id).is_ok());
         assert_eq!(accepted, [true, false, true], "server 3 may be new");
+        let certificate = Certificate {
+            name: Name {
+                cluster: "c-1".into(),
+                who: Who::Server(2),
+            },
+            serial: 0,
+            from: UNIX_EPOCH,
+            until: SystemTime::now() + Duration::from_secs(3600),
+        };
+        let ended = futures_util::FutureExt::now_or_never(users.await_invalid(&certificate));
+        assert_eq!(ended.as_deref(), Some("server 2 was removed from the cluster"));
     }
 
     /// After a restart, a server has its state from disk or from another server.

@@ -243,7 +243,8 @@ impl Folder {
         Ok(received)
     }
 
-    /// Stores a file, and returns when it is synced to the disk. Unless it `replaces` a copy, it leaves one as it is.
+    /// Stores a file, and returns when it is synced to the disk. An existing copy stays as it is, unless the caller
+    /// `replaces` it or the file is an upload.
     async fn store(self: &Arc<Self>, name: &Name, parts: Parts, replaces: bool) -> Result<(), FileError> {
         let (folder, path) = (self.clone(), self.root.join(name.path()));
         // Each upload has a new name.
@@ -392,7 +393,11 @@ async fn blocking<T: Send + 'static>(
 
 /// Fails unless the disk with this path has at least `bytes` free. The path need not exist yet.
 fn disk_has(path: &Path, bytes: u64) -> Result<(), FileError> {
-    if free_bytes(path).or_else(|error| path.parent().map_or(Err(error), free_bytes))? < bytes {
+    let free = match absent(free_bytes(path))? {
+        Some(free) => free,
+        None => free_bytes(path.parent().unwrap_or(path))?,
+    };
+    if free < bytes {
         let mib = bytes >> 20;
         return Err(FileError::Full(format!(
             "the server's disk has less than {mib} MiB free"

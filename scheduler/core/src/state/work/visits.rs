@@ -279,13 +279,15 @@ impl Visits {
     }
 
     pub(super) fn insert(&mut self, key: VisitKey, visit: Visit) {
-        self.index(&key, &visit, true, true);
+        self.index_lists(&key, &visit, true);
+        self.index_timers(&key, &visit, true);
         self.table.insert(key, visit);
     }
 
     pub(super) fn remove(&mut self, key: &VisitKey) -> Option<Visit> {
         let visit = self.table.remove(key)?;
-        self.index(key, &visit, true, false);
+        self.index_lists(key, &visit, false);
+        self.index_timers(key, &visit, false);
         Some(visit)
     }
 
@@ -297,19 +299,25 @@ impl Visits {
             let old = self.table.remove(key)?;
             let [before, after] =
                 [&old, &new].map(|one| (&one.name, &one.store, &one.rep, one.date, one.opened));
-            self.index(key, &old, before != after, false);
-            self.index(key, &new, before != after, true);
+            if before != after {
+                self.index_lists(key, &old, false);
+                self.index_lists(key, &new, true);
+            }
+            self.index_timers(key, &old, false);
+            self.index_timers(key, &new, true);
             self.table.insert(key.clone(), new);
         }
         self.table.get(key)
     }
 
-    /// Adds a visit to the indexes, or takes it out.
-    fn index(&mut self, key: &VisitKey, visit: &Visit, with_lists: bool, adds: bool) {
-        if with_lists {
-            set(&mut self.by_name, naming::name_key(key, visit), adds);
-            set(&mut self.lists, listings(key, visit), adds);
-        }
+    /// Adds a visit to the indexes by name, rep, store and date, or takes it out.
+    fn index_lists(&mut self, key: &VisitKey, visit: &Visit, adds: bool) {
+        set(&mut self.by_name, naming::name_key(key, visit), adds);
+        set(&mut self.lists, listings(key, visit), adds);
+    }
+
+    /// Adds a visit to the indexes by time, or takes it out.
+    fn index_timers(&mut self, key: &VisitKey, visit: &Visit, adds: bool) {
         set(&mut self.timers, visit.timer().map(|at| (at, key.clone())), adds);
         set(
             &mut self.open,
