@@ -1,5 +1,7 @@
 //! What the words on a pack or on a price tag say about the product. Start with [`Words`].
 
+use std::cell::RefCell;
+
 use super::weights::{OTHER_BRAND, PART_OF_NAME, WHOLE_NAME, WORD, WORD_MOST, WORDS_MOST};
 use crate::catalogue::Product;
 use crate::read::{Index, Read};
@@ -14,6 +16,8 @@ pub struct Words<'a> {
     pub product: Option<(&'a Product, f64)>,
     /// The product whose number or barcode they contain.
     pub coded: Option<&'a Product>,
+    /// The evidence for each product so far. Each view of a pack asks for the same few products.
+    known: RefCell<Vec<(String, f64)>>,
 }
 
 impl<'a> Words<'a> {
@@ -33,6 +37,7 @@ impl<'a> Words<'a> {
             brand: name.brand.map(|brand| (brand, name.confidence)),
             product: coded.map(|product| (product, WHOLE_NAME)).or(named),
             coded,
+            known: RefCell::default(),
         }
     }
 
@@ -45,6 +50,16 @@ impl<'a> Words<'a> {
         if self.is_empty() {
             return 0.0;
         }
+        let mut known = self.known.borrow_mut();
+        if let Some((_, evidence)) = known.iter().find(|(sku, _)| *sku == product.sku) {
+            return *evidence;
+        }
+        let evidence = self.weigh(product);
+        known.push((product.sku.clone(), evidence));
+        evidence
+    }
+
+    fn weigh(&self, product: &Product) -> f64 {
         let shares = self.index.fit(product, self.read).shares.into_iter();
         let words: f64 = shares.map(|share| (-WORD * share.ln()).min(WORD_MOST)).sum();
         let is_other =

@@ -117,7 +117,7 @@ impl Tags<'_> {
         used: usize,
         members: &[(Group, f64)],
     ) -> Vec<(Group, f64)> {
-        let mut groups = Vec::new();
+        let mut groups = Vec::with_capacity(1 + 2 * members.len());
         let tag = self.places.get(used).copied();
         if let Some(place) = tag {
             let sold_out = Group {

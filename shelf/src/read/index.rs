@@ -176,7 +176,7 @@ impl Index {
         };
         let parts = terms(text)
             .into_iter()
-            .flat_map(|term| self.dictionary.parts(&term).unwrap_or(vec![term]));
+            .flat_map(|term| self.dictionary.parts(&term).unwrap_or_else(|| vec![term]));
         parts.take(READ_MAX).map(look_up).collect()
     }
 

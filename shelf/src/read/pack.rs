@@ -85,9 +85,9 @@ impl Pack<'_> {
     /// True if `word` could be a word of this pack. If `is_cut` is true, a part of a word matches too.
     pub fn has(&self, word: &Read, is_cut: bool) -> bool {
         let word = word.term.text.as_str();
-        let mut words = self.words.iter().map(|known| known.term.text.as_str());
-        words.any(|known| {
-            word == known || (is_cut && known.contains(word)) || normalized_levenshtein(word, known) >= ALIKE
-        })
+        let words = || self.words.iter().map(|known| known.term.text.as_str());
+        // The distance is slow, so it comes last.
+        words().any(|known| word == known || (is_cut && known.contains(word)))
+            || words().any(|known| normalized_levenshtein(word, known) >= ALIKE)
     }
 }

@@ -36,6 +36,8 @@ impl Print {
     /// Reads a line of text; `None` if it is neither a price nor an offer. Numbers with a unit, such as `0,75 l`, are
     /// neither.
     pub fn of(text: &str) -> Option<Print> {
+        // Most texts are words.
+        text.find(|c: char| c.is_ascii_digit())?;
         let lower = text.to_lowercase();
         let bare = without(&lower, &CURRENCIES);
         let whole = without(bare, &WHOLE_CURRENCIES);
@@ -62,14 +64,16 @@ impl Print {
 
     /// The price of a whole number and its cents, which were read apart.
     pub fn with_cents(whole: &str, cents: &str) -> Option<Print> {
+        if !Print::has_digits(whole) || !Print::has_digits(cents) {
+            return None;
+        }
         let [whole, cents] = [whole, cents].map(str::to_lowercase);
         let [whole, cents] = [&whole, &cents].map(|part| without(part, &CURRENCIES));
         let bare = [
             whole.trim_end_matches(['.', ',']),
             cents.trim_start_matches(['.', ',']),
         ];
-        let has_digits = bare.map(Print::has_digits);
-        let price = decimal(&bare.join(".")).filter(|_| has_digits == [true; 2]);
+        let price = decimal(&bare.join("."));
         price.map(if bare == [whole, cents] {
             Print::Raised
         } else {

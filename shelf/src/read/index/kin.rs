@@ -1,6 +1,6 @@
 //! Which products may be taken for each other: those of a family, and those of a brand. Start with [`Index::family`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::Index;
 use crate::catalogue::{Catalogue, Product};
@@ -8,6 +8,8 @@ use crate::catalogue::{Catalogue, Product};
 /// The families and brands of a catalogue.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Kin {
+    /// The index of each product, by its number.
+    places: HashMap<String, usize>,
     /// The name of each product's family.
     families: Vec<String>,
     /// The indexes of all products, sorted by family.
@@ -28,6 +30,12 @@ impl Kin {
             *all += 1;
         }
         Kin {
+            places: catalogue
+                .products
+                .iter()
+                .map(|one| one.sku.clone())
+                .zip(0..)
+                .collect(),
             families,
             by_family,
             brands,
@@ -38,12 +46,7 @@ impl Kin {
 impl Index {
     /// The name of a product's family; `None` if the catalogue lacks the product.
     pub fn family(&self, sku: &str) -> Option<&str> {
-        let at = self
-            .catalogue
-            .products
-            .binary_search_by_key(&sku, |one| &one.sku)
-            .ok()?;
-        Some(&self.kin.families[at])
+        Some(&self.kin.families[*self.kin.places.get(sku)?])
     }
 
     /// All products of this product's family, itself too.
