@@ -269,7 +269,7 @@ impl Store {
     /// Writes one `Persist`, the replica's order of what to store. If it installs a snapshot, `received` is that
     /// snapshot. Panics when the disk fails, because the contents of the disk are then unknown.
     pub fn write(&mut self, order: &Persist, received: Option<StagedSnapshot>) {
-        let mut batch = WriteBatch::default();
+        let mut batch = batch_for(order.entries.iter().map(|(_, entry)| entry.len()));
         let installed = order.install.map(|at| {
             let aside = received.expect("an installed snapshot was received");
             self.install(at, &aside, &mut batch);
@@ -289,7 +289,10 @@ impl Store {
         if let Some(aside) = installed {
             aside.installed();
         }
-        let mut batch = WriteBatch::default();
+        let changes = order.state.iter().chain(&order.packs);
+        let changes = changes.map(|(key, value)| key.len() + value.as_ref().map_or(0, Vec::len));
+        let kept = order.kept.iter().map(|(key, value)| key.len() + value.len());
+        let mut batch = batch_for(changes.chain(kept));
         self.put_applied(order, &mut batch);
         if !batch.is_empty() {
             self.commit(batch, &WriteOptions::default());
@@ -528,6 +531,17 @@ fn synced() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.set_sync(true);
     options
+}
+
+/// A batch with room for records of these lengths, and for a small one more. One that grows copies all its bytes.
+fn batch_for(lengths: impl Iterator<Item = usize>) -> WriteBatch {
+    const FRAME_BYTES: usize = 32;
+    WriteBatch::with_capacity_bytes(
+        lengths
+            .chain([FRAME_BYTES])
+            .map(|bytes| bytes + FRAME_BYTES)
+            .sum(),
+    )
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! Which rows are packed is each server's own affair. Answers, records on disk and the digest are the same as those of
 //! a [`Table`](super::table::Table).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Mutex, PoisonError};
 
@@ -14,7 +14,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::records::key::Key;
-use crate::records::table::{Change, Corrupt, Digest, Settles, encode, key_bytes, read_row, record_hash};
+use crate::records::table::{
+    Change, Corrupt, Digest, Dirty, Settles, encode, key_bytes, read_row, record_hash,
+};
 
 mod pack;
 #[cfg(test)]
@@ -65,7 +67,7 @@ pub struct PackedTable<K, V> {
     slots: BTreeMap<K, Slot<K, V>>,
     len: usize,
     digest: Digest,
-    dirty: BTreeSet<K>,
+    dirty: Dirty<K>,
     /// Sum of the hashes of removed rows. The next [`Settles::settle`] subtracts it from `digest`.
     removed: Digest,
     /// How many changes were settled since the table was made or loaded.
@@ -90,7 +92,7 @@ impl<K: Key + Copy, V: Packable<K>> PackedTable<K, V> {
             slots: BTreeMap::new(),
             len: 0,
             digest: Digest::default(),
-            dirty: BTreeSet::new(),
+            dirty: Dirty::new(),
             removed: Digest::default(),
             changes: 0,
             looks: 0,
@@ -124,14 +126,14 @@ impl<K: Key + Copy, V: Packable<K>> PackedTable<K, V> {
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.loosen(*key);
         let row = loose_mut(self.slots.get_mut(key)?);
-        self.dirty.insert(*key);
+        self.dirty.add(key);
         Some(&mut row.value)
     }
 
     /// Inserts a row, or replaces the one with this key.
     pub fn insert(&mut self, key: K, value: V) {
         self.loosen(key);
-        self.dirty.insert(key);
+        self.dirty.add(&key);
         match self.slots.get_mut(&key) {
             Some(slot) => loose_mut(slot).value = value,
             None => {
@@ -149,7 +151,7 @@ impl<K: Key + Copy, V: Packable<K>> PackedTable<K, V> {
         };
         self.len -= 1;
         self.removed.add(row.hash);
-        self.dirty.insert(*key);
+        self.dirty.add(key);
         Some(row.value)
     }
 
@@ -245,6 +247,10 @@ impl<K: Key + Copy, V: Packable<K>> PackedTable<K, V> {
 
     /// If a key lies in the range of a pack, replaces the pack by loose rows.
     fn loosen(&mut self, key: K) {
+        // Finding a key is quicker than finding its range.
+        if self.get_loose(&key).is_some() {
+            return;
+        }
         let Some((first, pack)) = self.pack_at(key) else {
             return;
         };
@@ -386,11 +392,11 @@ fn loose_mut<K, V>(slot: &mut Slot<K, V>) -> &mut Loose<V> {
 impl<K: Key + Copy, V: Packable<K>> Settles for PackedTable<K, V> {
     fn settle(&mut self, changes: &mut Vec<Change>) {
         self.digest.sub(std::mem::take(&mut self.removed).0);
-        for key in std::mem::take(&mut self.dirty) {
+        for key in self.dirty.sorted() {
             self.changes += 1;
             self.looks = self.looks.saturating_add(LOOKS_PER_CHANGE);
-            let bytes = key_bytes(self.number, &key);
-            let Some(row) = self.slots.get_mut(&key).map(loose_mut) else {
+            let bytes = key_bytes(self.number, key);
+            let Some(row) = self.slots.get_mut(key).map(loose_mut) else {
                 changes.push((bytes, None));
                 continue;
             };
@@ -401,6 +407,7 @@ impl<K: Key + Copy, V: Packable<K>> Settles for PackedTable<K, V> {
             (row.hash, row.changed) = (hash, self.changes);
             changes.push((bytes, Some(value)));
         }
+        self.dirty.clear();
     }
 
     fn pass_over(&mut self) {

@@ -1,7 +1,7 @@
 //! A typed table of replicated state: an ordered map that records which rows changed, and keeps a digest of all rows.
 //! So only rows that may have changed are written to disk and hashed again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeBounds;
 
@@ -104,6 +104,41 @@ pub trait Settles {
     fn pass_over(&mut self);
 }
 
+/// The keys of the rows that may have changed. It is a list, because a set would allocate for each entry of the log.
+#[derive(Clone)]
+pub(super) struct Dirty<K>(Vec<K>);
+
+impl<K: Clone + Ord> Dirty<K> {
+    /// Room for this many keys is kept between calls.
+    const KEPT: usize = 256;
+
+    pub fn new() -> Self {
+        Dirty(Vec::new())
+    }
+
+    pub fn add(&mut self, key: &K) {
+        if self.0.last() != Some(key) {
+            self.0.push(key.clone());
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Each key once, in order.
+    pub fn sorted(&mut self) -> &[K] {
+        self.0.sort_unstable();
+        self.0.dedup();
+        &self.0
+    }
+
+    pub fn clear(&mut self) {
+        self.0.clear();
+        self.0.shrink_to(Self::KEPT);
+    }
+}
+
 #[derive(Clone)]
 struct Row<V> {
     value: V,
@@ -118,7 +153,7 @@ pub struct Table<K, V> {
     number: u8,
     rows: BTreeMap<K, Row<V>>,
     digest: Digest,
-    dirty: BTreeSet<K>,
+    dirty: Dirty<K>,
     /// Sum of the hashes of removed rows. The next [`Settles::settle`] subtracts it from `digest`.
     removed: Digest,
 }
@@ -130,7 +165,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
             number,
             rows: BTreeMap::new(),
             digest: Digest::default(),
-            dirty: BTreeSet::new(),
+            dirty: Dirty::new(),
             removed: Digest::default(),
         }
     }
@@ -143,13 +178,13 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Mutable access to the row with this key. The row is marked as changed.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let row = self.rows.get_mut(key)?;
-        self.dirty.insert(key.clone());
+        self.dirty.add(key);
         Some(&mut row.value)
     }
 
     /// Inserts a row, or replaces the one with this key.
     pub fn insert(&mut self, key: K, value: V) {
-        self.dirty.insert(key.clone());
+        self.dirty.add(&key);
         match self.rows.get_mut(&key) {
             Some(row) => row.value = value,
             None => {
@@ -162,7 +197,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let row = self.rows.remove(key)?;
         self.removed.add(row.hash);
-        self.dirty.insert(key.clone());
+        self.dirty.add(key);
         Some(row.value)
     }
 
@@ -222,9 +257,9 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
 impl<K: Key, V: Serialize + DeserializeOwned> Settles for Table<K, V> {
     fn settle(&mut self, changes: &mut Vec<Change>) {
         self.digest.sub(std::mem::take(&mut self.removed).0);
-        for key in std::mem::take(&mut self.dirty) {
-            let bytes = key_bytes(self.number, &key);
-            let Some(row) = self.rows.get_mut(&key) else {
+        for key in self.dirty.sorted() {
+            let bytes = key_bytes(self.number, key);
+            let Some(row) = self.rows.get_mut(key) else {
                 changes.push((bytes, None));
                 continue;
             };
@@ -235,6 +270,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Settles for Table<K, V> {
             row.hash = hash;
             changes.push((bytes, Some(value)));
         }
+        self.dirty.clear();
     }
 
     fn pass_over(&mut self) {

@@ -256,9 +256,7 @@ impl State {
             return;
         }
         let id = id.clone();
-        if let Some(machine) = self.machines.get_mut(&id) {
-            machine.used += money;
-        }
+        self.machines.count_used(&id, money);
         self.jobs.count_cost(ended.env, ended.job, money);
         self.count_spot_saving(ended.env, &id, money);
         self.charge(ended.env, money, money);

@@ -354,6 +354,11 @@ impl Machines {
         self.table.get_mut(id)
     }
 
+    /// Adds to [`Machine::used`]. Each result does that, so it does not count among the [changes](Self::changes).
+    pub(crate) fn count_used(&mut self, id: &InstanceId, money: u64) {
+        self.table.get_mut(id).expect("just found").used += money;
+    }
+
     /// Records that a machine's agent joined.
     pub(crate) fn join(&mut self, id: &InstanceId, worker: WorkerId, at: Time) {
         self.changes += 1;
