@@ -38,7 +38,9 @@ mod rolls;
 mod sentences;
 
 pub use facts::events;
-pub use files::{file_failure, files_bytes, files_lack_copies, files_lost, uploads_lack_copies};
+pub use files::{
+    file_failure, files_bytes, files_lack_copies, files_lost, uploads_arriving, uploads_lack_copies,
+};
 pub use latency::latencies;
 pub use reading::Reading;
 pub use rolls::roll_faults;

@@ -59,10 +59,6 @@ def stop(server: Server) -> None:
     server.process = None
 
 
-def metric(server: Server, name: str) -> float:
-    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", server.metrics(), re.M)))
-
-
 def all_visits(client: httpx.Client) -> dict[str, dict[str, Any]]:
     found: dict[str, dict[str, Any]] = {}
     cursor: dict[str, str] = {}
@@ -123,7 +119,7 @@ def upgrade(cluster: Cluster, load: Load, visits: int) -> None:
     with load.step("the upgrade is finalized, and the visits leave memory"):
         cluster.run("operator", "upgrade", "finalize")
         # Those of the last hour or two may stay.
-        until("visits retire", lambda: metric(cluster.leader(), "rebound_past_visits") > 0.98 * visits, 3600, 1)
+        until("visits retire", lambda: cluster.leader().metric("rebound_past_visits") > 0.98 * visits, 3600, 1)
     away, leader = cluster.followers()[0], cluster.leader()
     away.kill()
     cut = leader.health()["applied"] + LOG_KEEP

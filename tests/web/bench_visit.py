@@ -88,13 +88,13 @@ async def send(url: str, token: str, visit: str, jpeg: bytes, count: int, refusa
     return seconds
 
 
-def uploads(senders: int, total: int) -> None:
+def uploads(senders: int, total: int, tls: str) -> None:
     """No worker runs, so the figures are those of the servers. The senders share the machine with them."""
     file = io.BytesIO()
     Image.effect_noise((2560, 1920), 4).save(file, "JPEG", quality=85)
     jpeg = file.getvalue()
     with temporary_cluster() as cluster:
-        cluster.start(workers=0)
+        cluster.start(workers=0, config=f"tls.mode = '{tls}'")
         token, servers = cluster.token("submitter"), cluster.servers
         refusals: list[bytes] = []
         before = max(server.memory_mib("VmRSS") for server in servers)
@@ -121,12 +121,13 @@ def main() -> None:
     parser.add_argument("what", choices=["done", "uploads"])
     parser.add_argument("--visits", type=int, default=4)
     parser.add_argument("--photos", type=int, default=1500, help="how many photos all senders upload together")
+    parser.add_argument("--tls", choices=["optional", "off"], default="optional", help="between the servers")
     args = parser.parse_args()
     if args.what == "done":
         done(args.visits)
     else:
         for senders in (50, 500):
-            uploads(senders, args.photos)
+            uploads(senders, args.photos, args.tls)
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ import http.client
 import http.server
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -141,6 +142,10 @@ class Server(Process):
             return dict(json.loads(self.get("/healthz")))
         except OSError:
             return {}
+
+    def metric(self, name: str) -> float:
+        """The sum over all labels."""
+        return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", self.metrics(), re.M)))
 
     def metrics(self) -> str:
         return self.get("/metrics")

@@ -73,8 +73,9 @@ def stored(server: Server, environment: str) -> list[str]:
     return sorted(path.name for path in server.data.glob(f"files/~uploads/*/{environment}/*"))
 
 
-def arriving(server: Server) -> list[Path]:
-    return list(server.data.glob("files/.incoming/*"))
+def arriving(server: Server) -> int:
+    """Uploads may wait in memory, and other servers' copies count only as files."""
+    return max(int(server.metric("rebound_uploads_arriving")), len(list(server.data.glob("files/.incoming/*"))))
 
 
 def usage(cluster: Cluster, environment: str, *change: object) -> Json:
@@ -226,11 +227,11 @@ def test_a_hundred_slow_senders_disturb_nobody(cluster: Cluster, environment: st
         for number, picture in enumerate(pictures):
             slow.append(stack.enter_context(begin_upload(server, token, visit.url(f"{number:03}"), len(picture))))
             slow[-1].sendall(picture[:500])
-        until("all have begun", lambda: len(arriving(server)) == 100)
+        until("all have begun", lambda: arriving(server) == 100)
         quick = Visit(cluster.client("rep", environment, server), "quick")
         quick.put("01", png(512))
         quick.read("01")
-        assert len(arriving(server)) == 100
+        assert arriving(server) == 100
         for connection, picture in zip(slow[1:], pictures[1:], strict=True):
             connection.sendall(picture[500:])
         assert [status_of(connection) for connection in slow] == [408] + [201] * 99

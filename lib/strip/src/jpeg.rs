@@ -62,8 +62,10 @@ pub fn strip(file: &[u8]) -> Option<Vec<u8>> {
 
 /// Where the next marker begins, or else the length. Skips what a scan may have: an escaped 0xff, padding and restarts.
 fn next_marker(bytes: &[u8]) -> usize {
-    let is_marker = |pair: &[u8]| pair[0] == 0xff && !matches!(pair[1], 0x00 | 0x01 | 0xd0..=0xd7 | 0xff);
-    bytes.windows(2).position(is_marker).unwrap_or(bytes.len())
+    let is_marker = |at: &usize| !matches!(bytes.get(at + 1), None | Some(0x00 | 0x01 | 0xd0..=0xd7 | 0xff));
+    memchr::memchr_iter(0xff, bytes)
+        .find(is_marker)
+        .unwrap_or(bytes.len())
 }
 
 /// The code and the body of the segment at the front, and what follows it.

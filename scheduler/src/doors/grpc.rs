@@ -35,7 +35,7 @@ pub const CLIENT_REQUEST_BYTES_MAX: usize = rebound_core::limits::ENTRY_BYTES_MA
 const ENROL_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of bytes in partly received requests to the `Access` service, summed over all callers.
 const ENROL_BYTES_COMING_MAX: u64 = 4 * 1024 * 1024;
-/// Maximum number of bytes in the unfinished uploads of all clients together. They wait on the disk, not in memory.
+/// Maximum number of bytes in the unfinished uploads of all clients together. Most of them wait on the disk.
 const UPLOAD_BYTES_COMING_MAX: u64 = 4 * FILE_BYTES_MAX;
 /// The same for photos of visits: room for 512 of the largest, so that slow senders keep nobody out.
 const PHOTO_BYTES_COMING_MAX: u64 = 512 * rebound_proto::limits::UPLOAD_BYTES_MAX;

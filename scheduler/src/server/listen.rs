@@ -23,6 +23,8 @@ use crate::doors::grpc::{AgentStreams, routes};
 const STREAMS_PER_CONNECTION_MAX: u32 = 1_024;
 /// Largest total size of one request's headers, in bytes.
 const HEADERS_BYTES_MAX: u32 = 16 * 1024;
+/// Largest HTTP/2 frame from another server, in bytes. Its sender makes a system call for each frame.
+const PEER_FRAME_BYTES: u32 = 512 * 1024;
 /// HTTP/2 flow-control window of one stream, in bytes.
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 /// Interval of HTTP/2 pings, and also how long to wait for a reply before the connection is closed.
@@ -169,6 +171,7 @@ pub(crate) async fn serve_peers(
     let greeted = greeted.buffer_unordered(HANDSHAKES_MAX);
     let incoming = greeted.filter_map(|peer| std::future::ready(peer.map(Ok::<_, io::Error>)));
     let served = grpc()
+        .max_frame_size(PEER_FRAME_BYTES)
         .add_routes(forwarded)
         .add_service(service)
         .add_service(copies)

@@ -7,6 +7,11 @@ pub fn files_bytes(bytes: u64) {
     gauge!("rebound_files_bytes").set(bytes as f64);
 }
 
+/// An upload has begun (1) or ended (-1).
+pub fn uploads_arriving(change: i8) {
+    gauge!("rebound_uploads_arriving").increment(change);
+}
+
 /// Sets how many files would not survive the loss of a server; `None`: they are not counted yet.
 pub fn files_lack_copies(files: Option<usize>) {
     gauge!("rebound_files_lacking_copies").set(files.map_or(f64::NAN, |files| files as f64));

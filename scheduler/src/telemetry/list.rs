@@ -292,6 +292,8 @@ pub const GROUPS: &[Group] = groups! {
         Gauge rebound_past_visits;
         /// How much of the file store's `quota_mib` this server uses
         Gauge rebound_files_bytes;
+        /// Photos that this server is receiving
+        Gauge rebound_uploads_arriving;
         /// Failures of the file store: `full`, `unavailable`, `damaged`, `sweep`. The log says why
         Counter rebound_file_failures_total [kind];
     }

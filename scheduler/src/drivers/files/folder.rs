@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use rebound_service::backend::{Digest, FileError, Name, Parts, SHARDS, Spool};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::holder::Holder;
 use super::parts;
@@ -31,6 +32,8 @@ const UPLOADS_PERCENT: u64 = 80;
 const FILE_OVERHEAD: u64 = 4 * 1024;
 /// Most parts of a file that wait to be written together.
 const WAITING_MAX: usize = 16;
+/// Most bytes of arriving photos that wait in memory. Further photos wait on the disk.
+const SPOOL_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The files on this server's disk.
 pub struct Folder {
@@ -41,6 +44,8 @@ pub struct Folder {
     used: Mutex<BTreeMap<String, u64>>,
     /// The folders whose own entries are known to be on the disk, up to the data directory.
     durable: Mutex<BTreeSet<PathBuf>>,
+    /// One permit for each byte of [`SPOOL_BYTES_MAX`].
+    memory: Arc<Semaphore>,
 }
 
 /// A file that is not in the store yet. Dropping it deletes it.
@@ -107,14 +112,25 @@ impl Drop for Received {
     }
 }
 
-/// An uploaded photo that is still arriving; `None` after a write has failed.
-pub(super) struct Arriving(Option<Received>);
+/// An uploaded photo that is still arriving.
+pub(super) struct Arriving {
+    /// `None` after a write has failed.
+    received: Option<Received>,
+    /// Permits for the parts in memory. If one is refused, the photo moves to the disk.
+    memory: Vec<OwnedSemaphorePermit>,
+}
 
 impl Arriving {
     fn take(&mut self) -> io::Result<Received> {
-        self.0
+        self.received
             .take()
             .ok_or_else(|| io::Error::other("a part of the photo was not written"))
+    }
+}
+
+impl Drop for Arriving {
+    fn drop(&mut self) {
+        telemetry::uploads_arriving(-1);
     }
 }
 
@@ -123,14 +139,28 @@ impl Spool for Arriving {
     async fn write(&mut self, part: Bytes) -> Result<(), FileError> {
         let mut received = self.take()?;
         let room = received.folder.has_room(&received.name, UPLOADS_PERCENT);
-        room.and_then(|()| received.add(part))
+        // The part may keep a much larger buffer alive.
+        room.and_then(|()| received.add(Bytes::copy_from_slice(&part)))
             .inspect_err(|why| super::failed("upload", &received.name, why))?;
-        self.0 = Some(received.written().await?);
+        let bytes = part.len().max(FILE_OVERHEAD as usize) as u32;
+        if received.file.is_none()
+            && let Ok(permit) = received.folder.memory.clone().try_acquire_many_owned(bytes)
+        {
+            self.memory.push(permit);
+        } else {
+            received = received.written().await?;
+            self.memory.clear();
+        }
+        self.received = Some(received);
         Ok(())
     }
 
     async fn read(mut self: Box<Self>) -> Result<Vec<u8>, FileError> {
-        blocking(move || std::fs::read(&self.take()?.path)).await
+        let received = self.take()?;
+        match received.file {
+            Some(_) => blocking(move || std::fs::read(&received.path)).await,
+            None => Ok(received.waiting.concat()),
+        }
     }
 }
 
@@ -152,6 +182,7 @@ impl Folder {
             config: config.clone(),
             used: Mutex::new(used),
             durable: Mutex::default(),
+            memory: Arc::new(Semaphore::new(SPOOL_BYTES_MAX)),
         })
     }
 
@@ -228,7 +259,12 @@ impl Folder {
     /// A temporary file for a photo of the environment of `name`.
     pub(super) fn spool(self: &Arc<Self>, name: &Name) -> Result<Arriving, FileError> {
         self.has_room(name, UPLOADS_PERCENT)?;
-        Ok(Arriving(Some(self.expect(name)?)))
+        let received = Some(self.expect(name)?);
+        telemetry::uploads_arriving(1);
+        Ok(Arriving {
+            received,
+            memory: Vec::new(),
+        })
     }
 
     /// Takes content for a temporary file, and verifies it. Its last parts are not written yet.
@@ -472,6 +508,28 @@ mod tests {
             Err(FileError::Full(_))
         ));
         folder.reserve(&name, 50 * 1024).unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_upload_moves_to_the_disk_when_memory_is_short() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = open(dir.path());
+        folder.memory.forget_permits(SPOOL_BYTES_MAX - 20_000);
+        let files = || std::fs::read_dir(folder.root.join(INCOMING)).map_or(0, Iterator::count);
+        for (count, on_disk) in [(2, 0), (4, 1), (2, 0)] {
+            let mut spool = Box::new(
+                folder
+                    .spool(&Name::new("north", Digest::of(&[])).unwrap())
+                    .unwrap(),
+            );
+            let parts = Vec::from_iter((0..count).map(|byte| vec![byte; 10_000]));
+            for part in &parts {
+                spool.write(part.clone().into()).await.unwrap();
+            }
+            assert_eq!(files(), on_disk);
+            assert_eq!(spool.read().await.unwrap(), parts.concat());
+            assert_eq!((files(), folder.used().len()), (0, 0));
+        }
     }
 
     #[tokio::test]

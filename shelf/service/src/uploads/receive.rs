@@ -1,7 +1,7 @@
 //! Receives the bytes of a photo, removes their metadata, and stores them. Start with [`store`].
 //!
-//! While a photo arrives it waits on the disk, and holds no permit. Only whole photos are read into memory, a few at a
-//! time. So neither slow senders nor many senders delay others or fill the memory.
+//! While a photo arrives it waits in a [`Spool`], which moves to the disk when memory is short. Only a few whole photos
+//! are worked on at a time. So neither slow senders nor many senders delay others or fill the memory.
 
 use std::time::Duration;
 
