@@ -9947,7 +9947,31 @@ pub struct AddPhotosRequest {
     /// The file name or the URI of an earlier photo that these photos replace; empty: none.
     #[prost(string, tag = "7")]
     pub replaces: ::prost::alloc::string::String,
+    /// What the photos show: main, display or cooler; empty: the report decides. Needs cluster version 13.
+    #[prost(string, tag = "8")]
+    pub scene: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MoveVisitRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The visit's id.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    /// The new store's number. The catalogue must know it.
+    #[prost(string, tag = "3")]
+    pub store: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteVisitRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The visit's id.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteVisitReply {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloseVisitRequest {
     #[prost(uint64, tag = "1")]
@@ -10031,6 +10055,9 @@ pub struct VisitsRequest {
     /// List by date and time of opening, backwards. `after` must then be the `next` of a page in this order.
     #[prost(bool, tag = "9")]
     pub newest_first: bool,
+    /// Fill in `Visit.same_photos`. A page then has at most 50 visits. Reps may not ask for it.
+    #[prost(bool, tag = "10")]
+    pub same_photos: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VisitsReply {
@@ -10076,6 +10103,34 @@ pub struct Visit {
     /// Until when some of its photos wait because their environment sleeps; 0: none does.
     #[prost(uint64, tag = "12")]
     pub held_until_us: u64,
+    /// From the newest catalogue; empty: not known.
+    #[prost(string, tag = "13")]
+    pub store_name: ::prost::alloc::string::String,
+    /// Absent if the visit has no stored report, or one of an earlier build.
+    #[prost(message, optional, tag = "14")]
+    pub findings: ::core::option::Option<VisitFindings>,
+    /// The ids of up to 10 other visits that have one of this visit's uploaded photos.
+    #[prost(string, repeated, tag = "15")]
+    pub same_photos: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// What a visit's report says, in short.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct VisitFindings {
+    /// Must-stock products. Open ones are asked about or not checked. The three add up to `of`.
+    #[prost(uint32, tag = "1")]
+    pub found: u32,
+    #[prost(uint32, tag = "2")]
+    pub open: u32,
+    #[prost(uint32, tag = "3")]
+    pub missing: u32,
+    #[prost(uint32, tag = "4")]
+    pub of: u32,
+    /// Questions and requests for another photo that have no answer.
+    #[prost(uint32, tag = "5")]
+    pub unanswered: u32,
+    /// The perfect-store score if no open product is on the shelf, 0 to 1.
+    #[prost(double, optional, tag = "6")]
+    pub score_at_least: ::core::option::Option<f64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportRequest {
@@ -10307,6 +10362,9 @@ pub struct SearchRequest {
     /// How many items to return at most: 1 to 1000; 0 means 1000.
     #[prost(uint32, tag = "4")]
     pub limit: u32,
+    /// Only the stores of this rep, in any case; empty: all. Products ignore it.
+    #[prost(string, tag = "5")]
+    pub rep: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoresReply {
@@ -10328,6 +10386,12 @@ pub struct CatalogueStore {
     pub channel: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub region: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub rep: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub city: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProductsReply {
@@ -10850,6 +10914,53 @@ pub mod shelf_client {
                 .insert(GrpcMethod::new("rebound.v1.Shelf", "CloseVisit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Gives a visit another store. Its report and its facts follow. Safe to repeat. Needs cluster version 13.
+        pub async fn move_visit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MoveVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/MoveVisit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "MoveVisit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a visit with its photos, reports, answers and facts. Safe to repeat. Needs cluster version 13.
+        pub async fn delete_visit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteVisitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteVisitReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/DeleteVisit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "DeleteVisit"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns one visit.
         pub async fn get_visit(
             &mut self,
@@ -11253,6 +11364,19 @@ pub mod shelf_server {
             &self,
             request: tonic::Request<super::CloseVisitRequest>,
         ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status>;
+        /// Gives a visit another store. Its report and its facts follow. Safe to repeat. Needs cluster version 13.
+        async fn move_visit(
+            &self,
+            request: tonic::Request<super::MoveVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status>;
+        /// Deletes a visit with its photos, reports, answers and facts. Safe to repeat. Needs cluster version 13.
+        async fn delete_visit(
+            &self,
+            request: tonic::Request<super::DeleteVisitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteVisitReply>,
+            tonic::Status,
+        >;
         /// Returns one visit.
         async fn get_visit(
             &self,
@@ -11793,6 +11917,92 @@ pub mod shelf_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CloseVisitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/MoveVisit" => {
+                    #[allow(non_camel_case_types)]
+                    struct MoveVisitSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::MoveVisitRequest>
+                    for MoveVisitSvc<T> {
+                        type Response = super::VisitReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MoveVisitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::move_visit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MoveVisitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/DeleteVisit" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteVisitSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::DeleteVisitRequest>
+                    for DeleteVisitSvc<T> {
+                        type Response = super::DeleteVisitReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteVisitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::delete_visit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteVisitSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14560,6 +14770,29 @@ pub struct InventVisitsReply {
     #[prost(uint64, tag = "1")]
     pub visits: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnvisitedRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The first and the last date, such as 2026-12-28, at most 366 days. Empty: the last date's month so far, and today.
+    #[prost(string, tag = "2")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub to: ::prost::alloc::string::String,
+    /// Which stores to look at, and which page to give.
+    #[prost(message, optional, tag = "4")]
+    pub stores: ::core::option::Option<SearchRequest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UnvisitedReply {
+    #[prost(message, optional, tag = "1")]
+    pub page: ::core::option::Option<StoresReply>,
+    /// How many stores all pages have, and how many were looked at.
+    #[prost(uint32, tag = "2")]
+    pub unvisited: u32,
+    #[prost(uint32, tag = "3")]
+    pub of: u32,
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod insight_client {
@@ -14746,6 +14979,28 @@ pub mod insight_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Insight", "Invent"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the stores of the newest catalogue that have no finished visit in a range of days.
+        pub async fn unvisited(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UnvisitedRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnvisitedReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Insight/Unvisited",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Insight", "Unvisited"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -14794,6 +15049,11 @@ pub mod insight_server {
             tonic::Response<super::InventVisitsReply>,
             tonic::Status,
         >;
+        /// Lists the stores of the newest catalogue that have no finished visit in a range of days.
+        async fn unvisited(
+            &self,
+            request: tonic::Request<super::UnvisitedRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnvisitedReply>, tonic::Status>;
     }
     /// Head office's views of all finished visits of the caller's environment. Only the leader answers.
     #[derive(Debug)]
@@ -15052,6 +15312,49 @@ pub mod insight_server {
                     };
                     Box::pin(fut)
                 }
+                "/rebound.v1.Insight/Unvisited" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnvisitedSvc<T: Insight>(pub Arc<T>);
+                    impl<T: Insight> tonic::server::UnaryService<super::UnvisitedRequest>
+                    for UnvisitedSvc<T> {
+                        type Response = super::UnvisitedReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UnvisitedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Insight>::unvisited(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnvisitedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -15108,6 +15411,8 @@ pub struct CheckUploadRequest {
     /// The photo's length; 0: not known.
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
+    #[prost(string, tag = "6")]
+    pub scene: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckUploadReply {
@@ -15146,6 +15451,9 @@ pub struct AddUploadRequest {
     pub photo: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub replaces: ::prost::alloc::string::String,
+    /// See `AddPhotosRequest`. A photo that replaces another and names no scene has that one's.
+    #[prost(string, tag = "7")]
+    pub scene: ::prost::alloc::string::String,
     #[prost(oneof = "add_upload_request::Source", tags = "5, 6")]
     pub source: ::core::option::Option<add_upload_request::Source>,
 }
@@ -15210,6 +15518,9 @@ pub struct VisitPhoto {
     /// Why the photo has failed, in words for an engineer.
     #[prost(string, tag = "10")]
     pub error: ::prost::alloc::string::String,
+    /// Empty: none was named, or its job is deleted.
+    #[prost(string, tag = "11")]
+    pub scene: ::prost::alloc::string::String,
 }
 /// Nested message and enum types in `VisitPhoto`.
 pub mod visit_photo {

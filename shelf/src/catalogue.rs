@@ -111,6 +111,14 @@ pub struct Store {
     /// The group of similar stores, which customers also call a cluster; empty: none. Stored apart too.
     #[serde(skip)]
     pub store_group: String,
+    /// The name under which the store's rep signs in; empty: not known. Stored apart, like the next two.
+    #[serde(skip)]
+    pub rep: String,
+    /// Street and number.
+    #[serde(skip)]
+    pub address: String,
+    #[serde(skip)]
+    pub city: String,
 }
 
 impl Store {

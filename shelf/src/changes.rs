@@ -96,6 +96,9 @@ impl Filled for Store {
             (Field::Channel, !self.channel.is_empty()),
             (Field::SalesRegion, !self.sales_region.is_empty()),
             (Field::StoreGroup, !self.store_group.is_empty()),
+            (Field::Rep, !self.rep.is_empty()),
+            (Field::Address, !self.address.is_empty()),
+            (Field::City, !self.city.is_empty()),
         ])
     }
 }

@@ -7,9 +7,12 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::price::Price;
-use crate::report::{Cause, NotChecked, Problem, ShareKind, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
+use crate::report::{
+    Cause, MustStockCounts, NotChecked, Problem, Report, ShareKind, Task, WhyNoDisplays, WhyNoPrice,
+    WhyNotChecked,
+};
 use crate::shelf::Fault;
-use crate::visit::Verdict;
+use crate::visit::{SceneKind, Verdict};
 
 mod english;
 mod german;
@@ -95,10 +98,19 @@ pub struct Texts {
     pub shares_uncertain: &'static str,
     /// Follows a number of facings whose brand is not sure.
     pub in_doubt: &'static str,
+    /// The words of "3 found, 2 missing, 15 open, of 20".
+    pub stock_words: [&'static str; 4],
+    /// Stands before a figure that open products may still raise.
+    pub at_least: &'static str,
+    pub offer: &'static str,
+    /// Says that photos were taken for [`SceneKind::Other`].
+    pub not_main_shelf: &'static str,
+    /// Says that the report has the findings of the store with this number.
+    pub checked_as: fn(&str) -> String,
 
     // Key figures, in the order of `Figures`.
     pub availability: &'static str,
-    pub out_of_stock: &'static str,
+
     pub price_compliance: &'static str,
     pub prices_read: &'static str,
     pub planogram_compliance: &'static str,
@@ -135,6 +147,40 @@ impl Texts {
         product
             .cause
             .map_or((self.why_not_checked)(product.why), self.cause)
+    }
+
+    /// Such as "3 found, 17 open, of 20".
+    pub fn stock(&self, counts: MustStockCounts) -> String {
+        let [found, missing, open, of] = self.stock_words;
+        let parts = [
+            (counts.present, found),
+            (counts.missing, missing),
+            (counts.open(), open),
+        ];
+        let parts = parts
+            .into_iter()
+            .filter(|(count, word)| *count > 0 || *word == found);
+        let parts = Vec::from_iter(parts.map(|(count, word)| format!("{} {word}", self.number(count))));
+        format!("{}, {of} {}", parts.join(", "), self.number(counts.total))
+    }
+
+    /// What a reader must know besides the report's warnings. Earlier commands would refuse a new kind of warning.
+    pub fn notices(&self, report: &Report) -> impl Iterator<Item = String> {
+        let is_other = report
+            .sections
+            .photographed
+            .iter()
+            .any(|one| one.scene == SceneKind::Other);
+        let moved = report.checked_as.as_deref().map(self.checked_as);
+        moved
+            .into_iter()
+            .chain(is_other.then(|| self.not_main_shelf.to_owned()))
+    }
+
+    /// A share with up to one decimal, as targets have. It is rounded down, so it never seems to reach a missed target.
+    pub fn fine_percent(&self, share: f64) -> String {
+        let tenths = (share * 1000.0 + 1e-6).floor();
+        format!("{}{}", tenths / 10.0, self.percent).replace('.', &self.decimal.to_string())
     }
 
     /// A price with two decimals, such as `12.90`.
@@ -193,6 +239,8 @@ mod tests {
     fn a_share_is_rounded_but_never_to_all_or_nothing() {
         let percents = [0.0, 0.001, 0.125, 0.999, 1.0].map(|share| Language::English.texts().percent(share));
         assert_eq!(percents, ["0%", "1%", "13%", "99%", "100%"]);
+        let fine = [0.098, 0.09999, 0.1, 0.29].map(|share| Language::English.texts().fine_percent(share));
+        assert_eq!(fine, ["9.8%", "9.9%", "10%", "29%"]);
     }
 
     #[test]

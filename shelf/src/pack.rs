@@ -7,7 +7,8 @@
 //! 2. the list of displays;
 //! 3. the products' pictures: one list of digests for each product, in the order of the products;
 //! 4. the stores' regions and groups, the rules that name one, and the products' other numbers;
-//! 5. the products' stated families, and the pairs of pictures that look alike.
+//! 5. the products' stated families, and the pairs of pictures that look alike;
+//! 6. the stores' reps, addresses and cities.
 //!
 //! Frames at the end are left out if they say nothing.
 //!
@@ -73,7 +74,13 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
     let groups: Vec<_> = groups.collect();
     let other_skus: Vec<_> = products.iter().map(|product| &product.other_skus).collect();
     let families: Vec<_> = products.iter().map(|product| &product.family).collect();
-    let has_fifth = !alike.is_empty() || families.iter().any(|family| !family.is_empty());
+    let sixth = Vec::from_iter(
+        stores
+            .iter()
+            .map(|store| [&store.rep, &store.address, &store.city]),
+    );
+    let has_sixth = sixth.iter().flatten().any(|text| !text.is_empty());
+    let has_fifth = has_sixth || !alike.is_empty() || families.iter().any(|family| !family.is_empty());
     let has_fourth = has_fifth
         || groups.iter().flatten().any(|name| !name.is_empty())
         || other_skus.iter().any(|skus| !skus.is_empty())
@@ -97,6 +104,9 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
     }
     if has_fifth {
         packed = add_frame(packed, &(families, alike));
+    }
+    if has_sixth {
+        packed = add_frame(packed, &sixth);
     }
     packed
 }
@@ -157,6 +167,15 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
         }
         for (product, family) in catalogue.products.iter_mut().zip(families) {
             product.family = family;
+        }
+    }
+    if !rest.is_empty() {
+        let sixth: Vec<[String; 3]> = take_frame(&mut rest)?;
+        if sixth.len() != catalogue.stores.len() {
+            return Err(Unpackable::Damaged("its addresses do not fit its stores".into()));
+        }
+        for (store, texts) in catalogue.stores.iter_mut().zip(sixth) {
+            [store.rep, store.address, store.city] = texts;
         }
     }
     if !is_valid(&catalogue) {
@@ -366,6 +385,13 @@ mod tests {
         catalogue
     }
 
+    fn with_addresses() -> Catalogue {
+        let mut catalogue = with_families();
+        let store = &mut catalogue.stores[0];
+        [store.rep, store.address, store.city] = ["r", "a", "c"].map(str::to_owned);
+        catalogue
+    }
+
     fn bytes(hex: &str) -> Vec<u8> {
         (0..hex.len())
             .step_by(2)
@@ -399,6 +425,7 @@ mod tests {
             "ac109560b9d54c5cccaea141a80aa09ad9bc0f6fcbc9c9634295646432340600fda4168c"
         );
         let families = "789c6364f64f2c61644c644c0200099601ef";
+        let addresses = "789c63642c624c644c060003da013b";
         let without_displays = Catalogue {
             displays: Vec::new(),
             ..catalogue()
@@ -416,6 +443,10 @@ mod tests {
                 bytes(&[lists, displays, pictures, groups, families].concat()),
                 with_families(),
             ),
+            (
+                bytes(&[lists, displays, pictures, groups, families, addresses].concat()),
+                with_addresses(),
+            ),
         ] {
             assert_eq!(unpack(&stored).unwrap(), catalogue);
             // The current code must produce the same content as the stored bytes. Only the compression may differ.
@@ -425,8 +456,8 @@ mod tests {
 
     #[test]
     fn lists_of_a_later_version_are_skipped() {
-        let packed = add_frame(pack(&with_families()), &"a list that nobody knows yet");
-        assert_eq!(unpack(&packed).unwrap(), with_families());
+        let packed = add_frame(pack(&with_addresses()), &"a list that nobody knows yet");
+        assert_eq!(unpack(&packed).unwrap(), with_addresses());
     }
 
     #[test]

@@ -104,6 +104,7 @@ impl Page<'_> {
                 h1 { @if self.store().is_empty() { (name(&report.visit)) } @else { (name(self.store())) } }
                 p { (read) @if report.revision > 0 { " · " ((self.labels.revision)(report.revision)) } }
                 @for warning in &report.warnings { p.notice { (warning.text) } }
+                @for notice in self.texts.notices(report) { p.notice { (notice) } }
                 @if !report.complete && !report.is_partial() {
                     p.notice { strong { (self.labels.preliminary) } " " (self.texts.incomplete) }
                 }

@@ -43,7 +43,7 @@ use crate::naming::{Clues, Naming, Purpose};
 use crate::report::Overlap;
 use crate::seen::Recognised;
 use crate::shelf::{Display, Gap, Shelf};
-use crate::visit::{Outcome, Photo, Visit};
+use crate::visit::{Outcome, Photo, SceneKind, Visit};
 
 /// Finds out what is on `photos`, the distinct photos of a visit, and how they overlap. Returns one shelf for each
 /// photo, with its duplicates marked; `None` for a photo that was not read.
@@ -57,7 +57,8 @@ pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<She
         ..Store::default()
     };
     let store = index.catalogue().store(&visit.store).unwrap_or(&unlisted);
-    shelves(&seen.collect::<Vec<_>>(), index, store, visit)
+    let kinds = Vec::from_iter(photos.iter().map(|photo| visit.scene_of(photo)));
+    shelves(&seen.collect::<Vec<_>>(), &kinds, index, store, visit)
 }
 
 /// Finds out what is on a single photo of an unknown store.
@@ -66,12 +67,19 @@ pub fn shelf(recognised: &Recognised, index: &Index) -> Shelf {
         day: Date::MAX,
         ..Visit::default()
     };
-    let (mut shelves, _) = shelves(&[Some(recognised)], index, &Store::default(), &visit);
+    let (mut shelves, _) = shelves(
+        &[Some(recognised)],
+        &[SceneKind::Main],
+        index,
+        &Store::default(),
+        &visit,
+    );
     shelves.pop().flatten().unwrap_or_default()
 }
 
 fn shelves(
     seen: &[Option<&Recognised>],
+    kinds: &[SceneKind],
     index: &Index,
     store: &Store,
     visit: &Visit,
@@ -89,9 +97,24 @@ fn shelves(
     if shelves.len() > 1 {
         naming.name(&mut shelves, Purpose::Alignment);
     }
-    let overlaps = merge(&mut shelves);
+    let overlaps = merge_each_scene(&mut shelves, kinds);
     naming.name(&mut shelves, Purpose::Report);
     (shelves, overlaps)
+}
+
+/// A display may look just like a part of the shelf, so photos of different scenes never overlap.
+fn merge_each_scene(shelves: &mut [Option<Shelf>], kinds: &[SceneKind]) -> Vec<Overlap> {
+    let mut overlaps = Vec::new();
+    for kind in SceneKind::NAMED.iter().filter(|kind| kinds.contains(kind)) {
+        let all = shelves.iter_mut().zip(kinds);
+        let mut own = Vec::from_iter(all.map(|(shelf, its)| shelf.take_if(|_| its == kind)));
+        overlaps.extend(merge(&mut own));
+        for (shelf, merged) in shelves.iter_mut().zip(own).filter(|(_, merged)| merged.is_some()) {
+            *shelf = merged;
+        }
+    }
+    overlaps.sort_by_key(|overlap| overlap.photos);
+    overlaps
 }
 
 /// What is on a photo. If the clues have packs, the facings are still to be named.

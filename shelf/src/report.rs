@@ -14,7 +14,7 @@ pub use crate::language::Language;
 use crate::price::Price;
 use crate::read;
 use crate::shelf::{Fault, Shelf};
-use crate::visit::{Answer, Outcome, Photo, Visit};
+use crate::visit::{Answer, Outcome, Photo, SceneKind, Visit};
 
 mod abbreviations;
 mod actions;
@@ -29,6 +29,7 @@ mod findings;
 mod layout;
 mod likeness;
 mod moves;
+mod offers;
 mod photos;
 mod planogram;
 mod prices;
@@ -38,6 +39,7 @@ mod recognition;
 mod retakes;
 pub(crate) mod rules;
 mod scene;
+mod sections;
 mod shares;
 mod stock;
 #[cfg(test)]
@@ -50,6 +52,7 @@ mod warnings;
 pub use assortment::{Listing, Presence};
 pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
+pub use sections::{Section, Sections};
 pub use unchecked::{Cause, MustStockCounts, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
 pub use unknown::SURE;
 pub use warnings::{Problem, Warning, is_unknown_store};
@@ -79,6 +82,9 @@ pub struct Report {
     /// The store's sales region; empty: the catalogue gives none.
     #[serde(skip_serializing_if = "String::is_empty", default)]
     pub sales_region: String,
+    /// The number of the store whose rules were checked, if the visit was moved from there after its results were deleted.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub checked_as: Option<String>,
     pub day: Date,
     /// The number of this report among the visit's reports, starting at 1. A stored revision never changes: later
     /// photos or answers of the rep lead to the next one. The value 0 marks a preliminary report, made while the visit
@@ -108,6 +114,9 @@ pub struct Report {
     pub retakes: Vec<Retake>,
     pub figures: Figures,
     pub shares: Vec<Share>,
+    /// Which scenes and categories the visit has photographed.
+    #[serde(default)]
+    pub sections: Sections,
     pub prices: Vec<PriceCheck>,
     pub planograms: Vec<PlanogramCheck>,
     /// Agreed displays by brand. If no displays were agreed, one entry counts all that were found. The list is empty in
@@ -251,6 +260,8 @@ pub struct Figures {
     /// and displays. Figures that were not measured are left out of the mean. Within the score for share targets, each
     /// target counts by its weight.
     pub perfect_store: Option<f64>,
+    /// The score to show to people: see [`Report::score_at_least`].
+    pub perfect_store_at_least: Option<f64>,
 }
 
 /// A fraction that keeps its numerator and denominator, so that readers can see the counts behind it.
@@ -306,8 +317,11 @@ pub struct PriceCheck {
     pub seen: Price,
     /// `None`: no price was agreed.
     pub agreed: Option<Price>,
-    /// Whether `seen` is the agreed price, within its tolerance; `None`: no price was agreed.
+    /// Whether `seen` is the agreed price, within its tolerance; `None`: no price was agreed, or this is an offer.
     pub ok: Option<bool>,
+    /// True if the tag marks an offer below the agreed price. That is neither right nor wrong.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub offer: bool,
     /// An index into [`Report::shelves`].
     pub photo: u32,
     /// Where the price tag is.
@@ -398,6 +412,9 @@ pub struct PhotoShelf {
     /// The client's own id of the photo, if it was added with one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub id: Option<String>,
+    /// The scene that the rep has named.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub scene: Option<SceneKind>,
     /// Why the photo has no usable result; `None` if it has a usable result or is still waiting for one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<String>,
@@ -476,12 +493,13 @@ impl Photos {
 }
 
 impl PhotoShelf {
-    fn new(photo: &Photo, shelf: Option<Shelf>) -> PhotoShelf {
+    fn new(photo: &Photo, visit: &Visit, shelf: Option<Shelf>) -> PhotoShelf {
         PhotoShelf {
             job: photo.job,
             task: photo.task,
             uri: photo.uri.clone(),
             id: None,
+            scene: visit.scenes.get(&photo.job).copied(),
             failure: match &photo.outcome {
                 Outcome::Failed(reason) => Some(reason.clone()),
                 Outcome::Waiting | Outcome::Seen(_) => None,

@@ -62,6 +62,9 @@ pub struct Object {
     /// What the pack looks like. Of a group, only one pack has it: see [`Recognised::look_of`].
     #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "look")]
     pub look: Option<Look>,
+    /// True for a price tag that is yellow, orange or red.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub signal_colour: bool,
 }
 
 /// Skips what is no look. A customer's own recogniser may mean something else by this name.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalogue::Product;
 use crate::geometry::Area;
+use crate::report::Section;
 use crate::seen::Recognised;
 
 /// One visit of a rep to a store, with all photos that were submitted for it so far.
@@ -41,9 +42,46 @@ pub struct Visit {
     pub taught: BTreeSet<String>,
     /// The [`Report::range`](crate::report::Report::range) of the store's last visit; empty if there was none.
     pub last: BTreeMap<String, bool>,
+    /// The scene that the rep has named for each job's photos.
+    pub scenes: BTreeMap<u64, SceneKind>,
+    /// The [`Report::known_sections`](crate::report::Report::known_sections) of the store's last visit.
+    pub known_sections: Vec<Section>,
+}
+
+/// A part of a store that is photographed by itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SceneKind {
+    /// The shelves on which products usually stand.
+    #[default]
+    Main,
+    Display,
+    Cooler,
+    /// Photos without a scene that show too little to be the main shelf. Only a report says this.
+    Other,
+}
+
+impl SceneKind {
+    /// The scenes that a rep can name.
+    pub const NAMED: [SceneKind; 3] = [SceneKind::Main, SceneKind::Display, SceneKind::Cooler];
+
+    /// The name that JSON has.
+    pub fn name(self) -> &'static str {
+        ["main", "display", "cooler", "other"][self as usize]
+    }
+
+    /// The one of [`SceneKind::NAMED`] with this name.
+    pub fn named(name: &str) -> Option<SceneKind> {
+        SceneKind::NAMED.into_iter().find(|scene| scene.name() == name)
+    }
 }
 
 impl Visit {
+    /// The scene within which a photo may overlap others.
+    pub(crate) fn scene_of(&self, photo: &Photo) -> SceneKind {
+        self.scenes.get(&photo.job).copied().unwrap_or_default()
+    }
+
     /// True if the product has a pack shot or a learnt picture.
     pub(crate) fn has_picture(&self, product: &Product) -> bool {
         !product.pictures.is_empty() || self.taught.contains(&product.sku)

@@ -105,17 +105,21 @@ def shelf(dice: random.Random, category: str) -> bytes:
         left += width
     if dice.random() < 0.5:
         objects.append({"class": "display", "confidence": 0.9, "box": [50, 20, 400, 200]})
+    if dice.random() < 0.3:
+        words.append({**words[0], "text": "Offer", "box": [[45, 611], [70, 611], [70, 615], [45, 615]]})
+    if dice.random() < 0.2:
+        # A pack that may be a product that is lacking.
+        objects.append({"class": "product", "confidence": 0.95, "box": [left, 300, left + 95, 600]})
     photo = {"width": 2000, "height": 1000, "sharpness": 0.8, "brightness": 0.5, "glare": 0}
     return json.dumps({"objects": objects, "words": words, "photo": photo, "finds_displays": True}).encode()
 
 
 def submit(
-    cluster: Cluster, dice: random.Random, visit: str, store: str, day: datetime.date, categories: list[str]
-) -> None:
+    cluster: Cluster, dice: random.Random, visit: str, store: str, day: datetime.date, categories: list[str], *flags: str) -> None:
     listed = cluster.folder / "photos.txt"
     listed.write_text("".join(cluster.photos.add(shelf(dice, one)) + "\n" for one in categories))
     labels = [word for label in [f"visit={visit}", f"store={store}", f"date={day}"] for word in ["--label", label]]
-    cluster.run("submit", listed, "--recogniser", "digest", "--detach", *labels)
+    cluster.run("submit", listed, "--recogniser", "digest", "--detach", *labels, *flags)
 
 
 def report(cluster: Cluster, visit: str, *flags: str) -> dict[str, Any]:
@@ -160,8 +164,9 @@ def office(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory
         for visit in dice.sample(sorted(visits), 20):
             for action in reports[visit]["actions"][:2]:
                 cluster.run("visit", "answer", visit, action["id"], dice.choice(["done", "not-possible", "wrong"]))
-            if dice.random() < 0.3:
-                submit(cluster, dice, visit, *visits[visit], ["jam"])
+            if dice.random() < 0.5:
+                scene = dice.choice(["main", "display", "cooler"])
+                submit(cluster, dice, visit, *visits[visit], ["jam"], "--label", f"visit.scene={scene}")
             reports[visit] = report(cluster, visit, "--refresh")
         databases = {"default": exported(cluster, cluster.folder / "real")}
         invented = cluster.new_environment()
@@ -188,24 +193,34 @@ def test_the_export_has_the_newest_revision_of_each_report(office: Office) -> No
             stock["not_checked"] + stock["asked"],
         ]
     assert db.sql("select count(distinct status), count(distinct price) from products").fetchall()[0] == (4, 3)
+    assert db.sql("select count(distinct scene) from shares").fetchall()[0][0] >= 3
+    checks = "select bool_or(offer), bool_or(in_doubt), count(price_ok) filter (offer or price is null) from products"
+    assert db.sql(checks).fetchall() == [(True, True, 0)]
     assert db.sql("select count(distinct answer) from actions").fetchall()[0] == (4,)
 
 
 def expected(
-    db: Database, view: str, period: str, by: list[str], filters: dict[str, str]
-) -> dict[tuple[Any, ...], Any]:
-    """Each figure of each row as {(period, key, figure): (value, denominator)}, by the definitions of the manual."""
+    db: Database, view: str, period: str, by: list[str], filters: dict[str, str], pair: str = "") -> dict[tuple[Any, ...], Any]:
+    """Each figure of each row as {(period, key, figure): (value, denominator)}, by the definitions of the manual.
+
+    `pair` names two periods in SQL. Then only what both have of the same store counts.
+    """
     start = f"date '{FIRST}'" if period == "all" else f"date_trunc('{period}', day)::date"
     within = f"where day between '{FIRST}' and '{TODAY}'" if period == "all" else ""
     keys = ", ".join(["period", *by])
 
     def rows(table: str) -> str:
         join = "" if table == "visits" else f"join {table} using (environment, day, visit, store)"
-        return f"(select *, {start} as period from visits {join} {within})"
+        return f"(from {paired(f'(select *, {start} as period from visits {within})', '')} {join})"
 
-    def latest(table: str, where: str, each: str) -> str:
-        order = "order by day desc, sequence desc, visit desc"
-        return f"(from {rows(table)} where {where} qualify rank() over (partition by period, store {each} {order}) = 1)"
+    def paired(source: str, each: str) -> str:
+        both = f"qualify count(distinct period) over (partition by store {each}) = 2"
+        return f"(from {source} where period in ({pair}) {both})" if pair else source
+
+    def latest(table: str, where: str, each: str, looked: str = "store = store") -> str:
+        order = f"order by ({looked}) desc, day desc, sequence desc, visit desc"
+        source = paired(f"(from {rows(table)} where ({where}) and ({looked} or {not pair}))", each)
+        return f"(from {source} qualify rank() over (partition by period, store {each} {order}) = 1)"
 
     def matching(wanted: dict[str, str]) -> str:
         return " and ".join(["true", *(f"{name} = '{value}'" for name, value in wanted.items())])
@@ -223,24 +238,30 @@ def expected(
     must, prices = f"(from {stock} where must_stock)", latest("products", "price is not null", ", product")
     listed = f"(from {rows('products')} where must_stock)"
     missing = "status = 'missing'"
+    found = latest("products", "own or must_stock", ", product", "status != 'not-checked' or in_doubt")
+    due = f"(from {found} where must_stock)"
     if view == "share":
-        shelves = latest("shares", "true", ", category")
+        shelves = latest("shares", "scene != 'other'", ", category, scene")
         shelf_keys = ", ".join(["period", *(name for name in by if name not in ("brand", "product"))])
         places = matching({name: value for name, value in filters.items() if name not in ("brand", "product")})
         whose = matching(filters) + ("" if {"brand", "product"} & {*by, *filters} else " and own")
-        once = f"(from {shelves} where {places} qualify row_number() over (partition by day, visit, category) = 1)"
+        once = f"(from {shelves} where {places} qualify row_number() over (partition by day, visit, category, scene) = 1)"
         totals = f"(select {shelf_keys}, sum(category_facings) as total from {once} group by all)"
         packs = shelves
         if "product" in by:
-            packs = f"(from {rows('products')} semi join {shelves} using (day, visit, category))"
+            sections = f"(select distinct day, visit, category, scene, uncertain from {shelves})"
+            own = "case scene when 'display' then display_facings when 'cooler' then cooler_facings"
+            own = f"coalesce({own} else facings - display_facings - cooler_facings end, 0) as facings"
+            packs = f"(select * replace ({own}) from {rows('products')} join {sections} using (day, visit, category))"
         facings = f"(select {keys}, sum(facings * ({whose})::int) as n from {packs} where {places} group by all)"
         if {"brand", "product"} & {*by}:
             facings = f"(select {keys}, sum(facings) as n from {packs} where {whose} group by all)"
         queries = {"share": f"select {keys}, n / total, total from {facings} join {totals} using ({shelf_keys})"}
+        queries["uncertain"] = figure(f"(from {packs} where {whose})", "sum(facings * uncertain::int) / sum(facings)", "sum(facings)", "sum(facings) > 0")
         if "product" not in by:
             agreed = f"(from {shelves} where target is not null and {whose})"
             queries["targets_met"] = share_of(agreed, "facings / category_facings >= target - 1e-9")
-            sums = f"(select {keys}, day as d, visit as v, category as c, sum(target) as t, max(category_facings) as n"
+            sums = f"(select {keys}, (day, visit, category, scene) as s, sum(target) as t, max(category_facings) as n"
             queries["target"] = (
                 f"select {keys}, sum(t * n) / sum(n), 0 from {sums} from {agreed} group by all) group by all"
             )
@@ -249,24 +270,26 @@ def expected(
         queries = {one.replace("-", "_"): share_of(rows("actions"), f"answer = '{one}'") for one in answers}
         if not {"category", "brand", "product", "task"} & {*by, *filters}:
             queries["score"] = figure(latest("visits", "score is not null", ""), "avg(score)")
+            scored = latest("visits", "true", "", "not spot_check and (score is not null or unanswered > 0)")
+            queries["score_at_least"] = figure(scored, "avg(coalesce(score_at_least, 0))")
             queries["planogram"] = ratio("facings_as_planned", "facings_planned")
             queries["displays"] = ratio("displays_found", "displays_agreed")
     else:
         queries = {
             "distribution": {
                 "distribution": share_of(stock, "status = 'present'"),
-                "must_stock": share_of(must, "status = 'present'"),
+                "must_stock": share_of(must, "status = 'present'"),"distribution_at_least": share_of(found, "status = 'present'"), "must_stock_at_least": share_of(due, "status = 'present'"),
             },
             "availability": {
                 "availability": share_of(must, "status = 'present'"),
-                "out_of_stock": share_of(must, missing),
+                "out_of_stock": share_of(must, missing),"availability_at_least": share_of(due, "status = 'present'"), "out_of_stock_at_most": share_of(due, "status != 'present'"),
                 "checked": share_of(listed, "status != 'not-checked'"),
             },
             "prices": {
                 "lowest": figure(prices, "min(price)"),
                 "median": figure(prices, "median(price)"),
                 "highest": figure(prices, "max(price)"),
-                "compliance": share_of(f"(from {prices} where agreed_price is not null)", "price_ok"),
+                "compliance": share_of(f"(from {prices} where price_ok is not null)", "price_ok"),
             },
             "gaps": {"out_of_stock": share_of(must, missing, f"count_if({missing}) > 0")},
             "repeated": {
@@ -323,6 +346,25 @@ def test_a_view_equals_duckdb_over_the_export(office: Office, view: str) -> None
         assert compared > 5
 
 
+@pytest.mark.parametrize("view", ["distribution", "availability", "share", "prices", "execution"])
+def test_a_change_in_the_same_stores_equals_duckdb_over_the_export(office: Office, view: str) -> None:
+    now = FIRST + datetime.timedelta(days=8)
+    now -= datetime.timedelta(days=now.weekday())
+    before = now - datetime.timedelta(days=7)
+    answer = office.cluster.client("reader").get(f"/v1/insight/{view}?by=chain&from={now}&to={now}").json()
+    got = {
+        (str(period), tuple(row["key"][name] for name in answer["by"]), figure): one["same_stores"][field]
+        for row in answer["rows"]
+        for figure, one in row["figures"].items()
+        for period, field in [(now, "value"), (before, "before")]
+        if "same_stores" in one
+    }
+    rows = expected(office.databases["default"], view, "week", answer["by"], {}, f"'{before}', '{now}'")
+    both = [key for key in rows if key[2] != "target" and all((str(one), *key[1:]) in rows for one in [now, before])]
+    assert got
+    assert got == pytest.approx({key: rows[key][0] for key in both}, abs=1e-6)
+
+
 def manual() -> dict[str, str]:
     """The SQL below each heading of the manual."""
     page = (harness.ROOT / "docs/shelves/SQL.md").read_text()
@@ -333,7 +375,7 @@ def manual() -> dict[str, str]:
 def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> None:
     sql = manual()
     queries = {title: query for title, query in sql.items() if " by " in title}
-    assert len(queries) == 5
+    assert len(queries) == 8
     for environment, folder in zip(office.databases, ["real", "invented"], strict=True):
         client = office.cluster.client("reader", environment, name=f"reader-{environment}")
         db = duckdb.connect(config={"autoinstall_known_extensions": False, "threads": 1})
@@ -341,13 +383,12 @@ def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> N
         db.execute(tables.replace("'facts/", f"'{office.cluster.folder / folder}/"))
         db.execute(sql["Periods"].replace("'month'", f"'{period}'"))
         for title, query in queries.items():
-            view, by = title.lower().replace(" and ", ",").split(" by ")
+            view, by = title.lower().split(",")[0].replace(" and ", ",").split(" by ")
             asked = {"period": period, "by": by, "limit": "10000"}
             answer = client.get(f"/v1/insight/{view}", params=asked).raise_for_status().json()
             want = {
-                (row["period"], *(row["key"][name] for name in answer["by"]), figure): one["value"]
-                for row in answer["rows"]
-                for figure, one in row["figures"].items()
+                (row["period"], *(row["key"][name] for name in answer["by"]), figure + ending): one[field] for row in answer["rows"] for figure, one in row["figures"].items()
+                for field, ending in [("value", ""), ("open", "_open")] if field in one and ("open" in one) == ("open" in title)
             }
             result, keys = db.sql(query), 1 + len(answer["by"])
             got = {
@@ -358,6 +399,22 @@ def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> N
             }
             assert want, title
             assert got == pytest.approx(want, abs=1e-6), title
+        changes = db.sql(sql["What changed"].replace("'1' MONTH", f"'1' {period}")).fetchall()
+        day = min(row[0] for row in changes)
+        rows = client.get(f"/v1/insight/availability?by=product&period={period}&from={day}&to={day}").json()["rows"]
+        same = {row["key"]["product"]: row["figures"].get("availability_at_least", {}).get("same_stores") for row in rows}
+        assert {sku: (one["before"], one["value"]) for sku, one in same.items() if one} == {
+            row[1]: pytest.approx(row[2:], abs=1e-6) for row in changes if row[0] == day and None not in row
+        }
+
+
+def test_the_sql_of_the_manual_gives_the_stores_that_were_not_visited(office: Office, tmp_path: Path) -> None:
+    office.cluster.run("catalogue", "export", tmp_path)
+    query = re.sub(r"2026-12-\d\d", str(FIRST), manual()["Stores that were not visited"])
+    want = office.databases["default"].sql(query.replace("'catalogue/", f"'{tmp_path}/")).fetchall()
+    got = json.loads(office.cluster.run("insight", "unvisited", "--from", FIRST, "--to", FIRST, "-o", "json"))
+    assert 0 < len(want) < len(STORES)
+    assert [(one["store"],) for one in got] == want
 
 
 def test_the_tables_for_athena_fit_the_exported_files(office: Office) -> None:
@@ -385,7 +442,7 @@ def test_each_row_is_compared_with_the_period_before(office: Office) -> None:
         row["figures"]["share"]["value"] for row in before["rows"]
     ]
     assert now["changes"]
-    assert all(row in now["rows"] and row["figures"]["share"]["change"] for row in now["changes"])
+    assert all(row in now["rows"] and row["figures"]["share"]["same_stores"]["change"] for row in now["changes"])
 
 
 def test_commands_and_csv_say_the_same_and_formulas_stay_text(office: Office, tmp_path: Path) -> None:

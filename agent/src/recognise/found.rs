@@ -36,6 +36,9 @@ pub struct Object {
     /// A fingerprint by which servers group the packs of different photos. Of a group, only one pack has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub look: Option<String>,
+    /// True for a price tag that is yellow, orange or red.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub signal_colour: bool,
 }
 
 /// A product that a pack may be.

@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use jiff::civil::Date;
+use rebound_api::visits::Store;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Out, Table, clean};
 use rebound_insight::{Answer, Day, Dimension, Figure, Period, Query, Row, Sort, View, export};
+use rebound_proto::v1;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
@@ -29,6 +31,8 @@ pub enum InsightCommand {
     Gaps(ViewArgs),
     /// What is out of stock again and again
     Repeated(ViewArgs),
+    /// Which stores of the catalogue nobody has visited
+    Unvisited(UnvisitedArgs),
     /// Show how many days have facts, and how many reports are not among them yet
     Status,
     /// Write the facts into a folder, as Parquet in Hive's layout
@@ -42,7 +46,7 @@ pub enum InsightCommand {
 /// Options of a view.
 #[derive(Debug, Args)]
 pub struct ViewArgs {
-    /// Group by up to three of region, chain, channel, store, rep, visit, day, category, brand, product and task, with commas
+    /// Group by up to three of region, chain, channel, store, rep, visit, day, category, brand, product, task and scene, with commas
     #[arg(long, value_name = "NAMES")]
     by: Option<String>,
     /// The time that one row covers: week, month or all [default: week]
@@ -84,6 +88,9 @@ pub struct ViewArgs {
     /// Only this currency, in prices
     #[arg(long)]
     currency: Option<String>,
+    /// Only this scene, in share: main, display or cooler
+    #[arg(long)]
+    scene: Option<String>,
     /// Only our own products, or only those of others
     #[arg(long)]
     own: Option<bool>,
@@ -99,6 +106,20 @@ pub struct ViewArgs {
     /// Print CSV for a spreadsheet
     #[arg(long)]
     csv: bool,
+}
+
+/// Options of `rebound insight unvisited`.
+#[derive(Debug, Args)]
+pub struct UnvisitedArgs {
+    /// The first day [default: the first of the last day's month]
+    #[arg(long, value_name = "DATE")]
+    from: Option<Date>,
+    /// The last day [default: today in UTC]
+    #[arg(long, value_name = "DATE")]
+    to: Option<Date>,
+    /// Only the stores of this rep
+    #[arg(long)]
+    rep: Option<String>,
 }
 
 /// Options of `rebound insight export`.
@@ -140,6 +161,7 @@ pub async fn run(ctx: &mut Context, command: InsightCommand) -> Result<Exit, Fai
         InsightCommand::Execution(args) => view(ctx, "execution", args).await?,
         InsightCommand::Gaps(args) => view(ctx, "gaps", args).await?,
         InsightCommand::Repeated(args) => view(ctx, "repeated", args).await?,
+        InsightCommand::Unvisited(args) => unvisited(ctx, args).await?,
         InsightCommand::Status => status(ctx).await?,
         InsightCommand::Export(args) => export(ctx, &args).await?,
         InsightCommand::Rebuild => {
@@ -188,6 +210,7 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         product,
         task,
         currency,
+        scene,
         own,
         sort,
         limit,
@@ -195,6 +218,7 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         csv,
     } = args;
     let query = Query {
+        compare: None,
         by,
         period,
         from,
@@ -209,6 +233,7 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         product,
         task,
         currency,
+        scene,
         own,
         sort,
         limit,
@@ -230,6 +255,10 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
             "These are {shown} of {total} rows. --limit and --offset show others."
         ));
     }
+    if matches!(answer.view, View::Gaps | View::Repeated) {
+        ctx.out
+            .note("Open products may be missing too. `rebound insight availability --by store` counts them.");
+    }
     if answer.invented {
         ctx.out.note(INVENTED);
     }
@@ -242,7 +271,7 @@ fn print(out: &mut Out, answer: &Answer) -> io::Result<()> {
     }
     out.table(&mut table(answer, &answer.rows))?;
     if !answer.changes.is_empty() && answer.by.iter().any(|by| by != "currency") {
-        out.line("\nWhat changed most")?;
+        out.line("\nWhat changed most, in stores that were visited in both periods")?;
         out.table(&mut table(answer, &answer.changes))?;
     }
     Ok(())
@@ -250,14 +279,15 @@ fn print(out: &mut Out, answer: &Answer) -> io::Result<()> {
 
 fn table(answer: &Answer, rows: &[Row]) -> Table {
     let by: Vec<Dimension> = answer.by.iter().filter_map(|by| by.parse().ok()).collect();
-    let figures: Vec<_> = answer
-        .view
-        .figure_names()
-        .filter(|name| answer.figures.iter().any(|one| one == name))
-        .collect();
+    let has = |name: &str| answer.figures.iter().any(|one| one == name);
+    // An older server has no bounds.
+    let figures = answer.view.shown_names().filter(|[name, _]| has(name));
+    let (titles, figures): (Vec<_>, Vec<_>) = figures
+        .map(|[name, bound]| (name, if has(bound) { bound } else { name }))
+        .unzip();
     let mut head = vec![("period", Align::Left)];
     head.extend(by.iter().map(|by| (by.name(), Align::Left)));
-    head.extend(figures.iter().map(|name| (*name, Align::Right)));
+    head.extend(titles.iter().map(|name| (*name, Align::Right)));
     let (has_change, has_target) = (answer.period != Period::All, answer.view == View::Share);
     head.extend(has_change.then_some(("change", Align::Right)));
     head.extend(has_target.then_some(("target", Align::Right)));
@@ -270,18 +300,24 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
             cells.push(clean(words.join(" ").trim()).to_string());
         }
         let is_price = |figure: &Figure| answer.view == View::Prices && figure.count.is_none();
-        let shown = |one: &Figure| match is_price(one).then_some(one.value) {
-            Some(price) => format!("{price:.2} of {}", one.of),
-            None => format!("{:.1}% of {}", one.value * 100.0, one.of),
+        let shown = |name: &&str| {
+            let one = row.figures.get(*name)?;
+            let (value, of) = (percent(one), one.of);
+            Some(match (one.open.unwrap_or(0), one.count) {
+                _ if is_price(one) => format!("{:.2} of {of}", one.value),
+                (0, _) => format!("{value} of {of}"),
+                (open, Some(count)) if name.ends_with("_at_most") => format!(
+                    "≤ {value}: {} missing, {open} open, of {of}",
+                    count.saturating_sub(open)
+                ),
+                (open, Some(count)) => format!("≥ {value}: {count} found, {open} open, of {of}"),
+                (open, None) => format!("≥ {value}: {open} open, of {of}"),
+            })
         };
-        cells.extend(
-            figures
-                .iter()
-                .map(|name| or_dash(row.figures.get(*name).map(shown))),
-        );
+        cells.extend(figures.iter().map(shown).map(or_dash));
         let main = figures.first().and_then(|name| row.figures.get(*name));
         let change = main.and_then(|one| {
-            let change = one.change?;
+            let change = one.same_stores?.change;
             Some(if is_price(one) {
                 format!("{change:+.2}")
             } else {
@@ -294,6 +330,50 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
         table.row(cells);
     }
     table
+}
+
+/// A share that misses its target is never rounded up to it.
+fn percent(figure: &Figure) -> String {
+    let missed = figure.target.filter(|target| figure.value < *target);
+    format!(
+        "{:.1}%",
+        missed.map_or(figure.value, |target| figure.value.min(target - 0.001).max(0.0)) * 100.0
+    )
+}
+
+async fn unvisited(ctx: &mut Context, args: UnvisitedArgs) -> Result<(), Failure> {
+    let [from, to] = [args.from, args.to].map(|date| date.map(|date| date.to_string()).unwrap_or_default());
+    let mut search = v1::SearchRequest {
+        rep: args.rep.unwrap_or_default(),
+        ..Default::default()
+    };
+    let mut stores = Vec::new();
+    let of = loop {
+        let request = v1::UnvisitedRequest {
+            timeout_us: 0,
+            from: from.clone(),
+            to: to.clone(),
+            stores: Some(search.clone()),
+        };
+        let reply = ctx.client().unvisited(request).await?;
+        let page = reply.page.unwrap_or_default();
+        stores.extend(page.stores.into_iter().map(Store::from));
+        search.after = page.next;
+        if search.after.is_empty() {
+            break reply.of;
+        }
+    };
+    ctx.out.many(&stores, |out, stores| {
+        let mut table =
+            Table::new(&["STORE", "NAME", "ADDRESS", "CITY", "REP"].map(|name| (name, Align::Left)));
+        for one in stores {
+            table.row([&one.store, &one.name, &one.address, &one.city, &one.rep].map(|text| clean(text)));
+        }
+        out.table(&mut table)
+    })?;
+    ctx.out
+        .note(&format!("Not visited: {} of {of} stores.", stores.len()));
+    Ok(())
 }
 
 async fn status(ctx: &mut Context) -> Result<(), Failure> {

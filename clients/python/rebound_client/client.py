@@ -21,6 +21,7 @@ from .transport import path, request
 WAIT_SECONDS_MAX = 60
 
 Verdict = Literal["done", "not-possible", "wrong", "yes", "no"]
+Scene = Literal["main", "display", "cooler"]
 
 
 class Client:
@@ -63,12 +64,22 @@ class Client:
         self.call("PUT", path("visits", visit.id), json={"store": store, "date": day.isoformat()})
         return visit
 
-    def visits(self, *, store: str | None = None, day: datetime.date | None = None) -> Iterator[types.Visit]:
-        """All visits that match, page after page."""
-        params = {"store": store, "day": day and day.isoformat(), "cursor": None}
+    def visits(
+        self, *, store: str | None = None, day: datetime.date | None = None, same_photos: bool = False
+    ) -> Iterator[types.Visit]:
+        """All visits that match. With `same_photos`, each names the others that have one of its photos."""
+        return self._pages("visits", "visits", {"store": store, "day": day, "same_photos": same_photos or None})
+
+    def unvisited_stores(
+        self, first: datetime.date | None = None, last: datetime.date | None = None, *, rep: str | None = None
+    ) -> Iterator[types.Store]:
+        """The stores without a finished visit on these days, by default in this month."""
+        return self._pages("unvisited-stores", "stores", {"from": first, "to": last, "rep": rep})
+
+    def _pages(self, route: str, items: str, params: dict[str, Any]) -> Iterator[Any]:
         while True:
-            page = self.call("GET", path("visits"), params=params)
-            yield from page["visits"]
+            page = self.call("GET", path(route), params=params)
+            yield from page[items]
             if not page["next"]:
                 return
             params["cursor"] = page["next"]
@@ -86,7 +97,7 @@ class Visit:
         self.client, self.id = client, id
 
     def upload(
-        self, photo: str | Path | bytes, *, id: str | None = None, replaces: str | None = None
+        self, photo: str | Path | bytes, *, id: str | None = None, replaces: str | None = None, scene: Scene | None = None
     ) -> types.VisitPhoto:
         """Adds a photo from a file, or from its bytes. When this returns, the photo survives the loss of a server.
 
@@ -94,15 +105,15 @@ class Visit:
         """
         name, content = ("", photo) if isinstance(photo, bytes) else (Path(photo).name, Path(photo).read_bytes())
         id = id or (name if 0 < len(os.fsencode(name)) <= 64 else hashlib.sha256(content).hexdigest()[:32])
-        return self._put_photo(id, replaces, content=content, headers={"Content-Type": "application/octet-stream"})
+        return self._put_photo(id, replaces, scene, content=content, headers={"Content-Type": "application/octet-stream"})
 
-    def add_url(self, url: str, *, id: str, replaces: str | None = None) -> types.VisitPhoto:
+    def add_url(self, url: str, *, id: str, replaces: str | None = None, scene: Scene | None = None) -> types.VisitPhoto:
         """Adds a photo that workers fetch from `https://` or `s3://`."""
-        return self._put_photo(id, replaces, json={"url": url})
+        return self._put_photo(id, replaces, scene, json={"url": url})
 
-    def _put_photo(self, id: str, replaces: str | None, **body: Any) -> types.VisitPhoto:
+    def _put_photo(self, id: str, replaces: str | None, scene: Scene | None, **body: Any) -> types.VisitPhoto:
         url = path("visits", self.id, "photos", id)
-        photo: types.VisitPhoto = self.client.call("PUT", url, params={"replaces": replaces}, **body)
+        photo: types.VisitPhoto = self.client.call("PUT", url, params={"replaces": replaces, "scene": scene}, **body)
         return photo
 
     def photos(self) -> list[types.VisitPhoto]:
@@ -131,3 +142,11 @@ class Visit:
         """Answers the action, question or retake with this id. `place` counts a question's places from 1."""
         body = {"verdict": verdict, "note": note, **({"place": place} if place else {})}
         self.client.call("PUT", path("visits", self.id, "answers", action), json=body)
+
+    def move(self, store: str) -> None:
+        """Gives the visit another store. Its report and head office's facts follow. Needs the role `operator`."""
+        self.client.call("PUT", path("visits", self.id, "store"), json={"store": store})
+
+    def delete(self) -> None:
+        """Deletes the visit with its photos, reports, answers and facts. Needs the role `operator`."""
+        self.client.call("DELETE", path("visits", self.id))

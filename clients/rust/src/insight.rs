@@ -30,6 +30,18 @@ impl Client {
         Ok(reply.await?.json)
     }
 
+    /// A page of the stores that were not visited.
+    pub async fn unvisited(&self, request: v1::UnvisitedRequest) -> Result<v1::UnvisitedReply, ClientError> {
+        let make = |timeout_us| v1::UnvisitedRequest {
+            timeout_us,
+            ..request.clone()
+        };
+        self.call(Idempotent::Yes, self.at_least(VIEW_TIMEOUT), make, |c, r| async {
+            insight(c).unvisited(r).await
+        })
+        .await
+    }
+
     /// The days that have facts, with their files.
     pub async fn insight_days(&self) -> Result<v1::InsightDaysReply, ClientError> {
         let make = |timeout_us| v1::InsightDaysRequest { timeout_us };

@@ -110,6 +110,31 @@ impl Client {
         .await
     }
 
+    /// Gives the visit with this id another store.
+    pub async fn move_visit(&self, id: &str, store: &str) -> Result<v1::VisitReply, ClientError> {
+        let make = |timeout_us| v1::MoveVisitRequest {
+            timeout_us,
+            visit: id.to_owned(),
+            store: store.to_owned(),
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            shelf(c).move_visit(r).await
+        })
+        .await
+    }
+
+    /// Deletes the visit with this id, with its photos, reports, answers and facts.
+    pub async fn delete_visit(&self, id: &str) -> Result<v1::DeleteVisitReply, ClientError> {
+        let make = |timeout_us| v1::DeleteVisitRequest {
+            timeout_us,
+            visit: id.to_owned(),
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            shelf(c).delete_visit(r).await
+        })
+        .await
+    }
+
     /// One visit, by its name, its id or one of its jobs.
     pub async fn visit(&self, get: v1::GetVisitRequest) -> Result<v1::VisitReply, ClientError> {
         let make = |timeout_us| v1::GetVisitRequest {

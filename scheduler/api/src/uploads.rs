@@ -24,6 +24,8 @@ pub struct VisitPhoto {
     pub expires_at: Option<String>,
     /// The id of the photo that this one replaces.
     pub replaces: Option<String>,
+    /// `main`, `display` or `cooler`; null: none was named, or the photo is archived.
+    pub scene: Option<String>,
     /// Why the photo should be taken again: `blurred`, `dark`, `glare`, `cropped`, `no-shelf` or `unreadable`.
     pub faults: Vec<String>,
     /// The faults in words for the rep.
@@ -66,6 +68,7 @@ impl From<v1::VisitPhoto> for VisitPhoto {
             bytes: (photo.bytes > 0).then_some(photo.bytes),
             expires_at: time_opt(photo.expires_at_us),
             replaces: text_opt(photo.replaces),
+            scene: text_opt(photo.scene),
             faults: photo.faults,
             reason: text_opt(photo.reason),
             error: text_opt(photo.error),

@@ -2,6 +2,7 @@
 
 use rebound_proto::v1;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::text::time_opt;
 
@@ -33,6 +34,72 @@ pub struct VisitView {
     pub held_until: Option<String>,
     /// The newest revision of the visit's report; `None` if the visit has only preliminary reports so far.
     pub report: Option<u64>,
+    /// The store's name in the catalogue.
+    pub store_name: Option<String>,
+    /// `None` if the visit has no stored report, or one of an earlier build.
+    pub findings: Option<VisitFindings>,
+    /// Other visits that have one of its photos, if that was asked for.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub same_photos: Vec<String>,
+}
+
+/// What a visit's report says, in short.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, ToSchema)]
+pub struct VisitFindings {
+    /// Must-stock products that are on the shelf.
+    pub found: u32,
+    /// Those that are asked about or not checked.
+    pub open: u32,
+    pub missing: u32,
+    /// All must-stock products.
+    pub of: u32,
+    /// Questions and requests for another photo that have no answer.
+    pub unanswered: u32,
+    /// The perfect-store score if no open product is on the shelf, 0 to 1.
+    pub score_at_least: Option<f64>,
+}
+
+impl From<v1::VisitFindings> for VisitFindings {
+    fn from(all: v1::VisitFindings) -> VisitFindings {
+        VisitFindings {
+            found: all.found,
+            open: all.open,
+            missing: all.missing,
+            of: all.of,
+            unanswered: all.unanswered,
+            score_at_least: all.score_at_least,
+        }
+    }
+}
+
+/// A store. What the catalogue does not say is empty.
+#[derive(Serialize, ToSchema)]
+pub struct Store {
+    /// The number with which a visit is opened.
+    pub store: String,
+    pub name: String,
+    pub chain: String,
+    pub channel: String,
+    pub region: String,
+    /// The name under which its rep signs in.
+    pub rep: String,
+    pub address: String,
+    pub city: String,
+}
+
+impl From<v1::CatalogueStore> for Store {
+    fn from(one: v1::CatalogueStore) -> Store {
+        Store {
+            store: one.store,
+            name: one.name,
+            chain: one.chain,
+            channel: one.channel,
+            region: one.region,
+            rep: one.rep,
+            address: one.address,
+            city: one.city,
+        }
+    }
 }
 
 impl From<v1::Visit> for VisitView {
@@ -55,6 +122,9 @@ impl From<v1::Visit> for VisitView {
             date: known(visit.date),
             state,
             score: visit.score,
+            store_name: known(visit.store_name),
+            findings: visit.findings.map(Into::into),
+            same_photos: visit.same_photos,
             closes_at: time_opt(visit.closes_at_us),
             live_jobs: visit.live_jobs,
             held_until: time_opt(visit.held_until_us),

@@ -387,7 +387,7 @@ impl Command {
             Command::Past(_) => version::PAST_VISITS,
             Command::Roll(_) => version::ROLLS,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
-            Command::Visit(_) => version::VISITS,
+            Command::Visit(command) => command.since(),
             Command::Upload(_) => version::WEB,
             Command::Sleep(_) => version::SLEEP,
             Command::Revoke { .. } => version::REVOCATION,

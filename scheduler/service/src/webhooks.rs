@@ -124,7 +124,7 @@ fn sign(key: &[u8], head: &str, body: &[u8]) -> hmac::Tag {
 /// The body of a call to a webhook.
 #[derive(Serialize)]
 pub struct Message<'a> {
-    /// `report`, `daily`, or `test` for a test call.
+    /// `report`, `deleted`, `daily`, or `test` for a test call.
     pub kind: &'static str,
     pub environment: &'a str,
     pub visit: &'a str,

@@ -40,9 +40,9 @@ impl Files {
     }
 
     fn add_days(&self, scan: &mut Scan, span: &Span) -> Outcome<()> {
-        for (date, day) in &span.days {
+        for (step, day) in span.steps() {
             let files: Outcome<Vec<_>> = day.files.iter().map(|file| self.get(&file.digest)).collect();
-            scan.add(*date, &Day::open(&files?)?)?;
+            scan.add(step, &Day::open(&files?)?)?;
         }
         Ok(())
     }
@@ -83,9 +83,16 @@ fn main() -> Outcome<()> {
     let (sums, took) = (files.megabytes() - facts, processor_seconds()? - began);
     println!("{visits} visits in {facts:.1} MB; {sums:.1} MB of sums took {took:.1} s");
     println!("seconds with sums for no month, for all but the last, and for all");
+    let histories = [Date::MIN, LAST.first_of_month(), Date::MAX].map(|from| {
+        let mut days = days.clone();
+        for (_, day) in days.range_mut(from..) {
+            (day.sums, day.comparisons) = Default::default();
+        }
+        days
+    });
     for (view, by) in VIEWS {
         let mut answers = Vec::new();
-        for scanned in [usize::MAX, 1, 0] {
+        for days in &histories {
             let query = Query {
                 by: Some(by.to_owned()),
                 period: Some(Period::Month),
@@ -93,8 +100,8 @@ fn main() -> Outcome<()> {
                 ..Query::default()
             };
             let (began, mut scan) = (processor_seconds()?, Scan::new(view, query, LAST)?);
-            for (at, span) in scan.spans(&days).iter().enumerate() {
-                match span.sums_for(&scan).filter(|_| at >= scanned) {
+            for span in &scan.spans(days) {
+                match span.sums_for(&scan) {
                     Some(digest) => assert!(scan.add_sums(span, files.get(&digest)?)?),
                     None => files.add_days(&mut scan, span)?,
                 }

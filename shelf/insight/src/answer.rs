@@ -7,6 +7,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::counted::Pass;
 use crate::groups::{Key, Sum, Unit};
 use crate::query::{Dimension, Level, Period, Sort, View};
 use crate::scan::Scan;
@@ -41,7 +42,8 @@ pub struct Answer {
     pub total: usize,
     /// The rows, the newest period first.
     pub rows: Vec<Row>,
-    /// The rows of the newest period whose main figure changed most. A change counts more if more was measured.
+    /// The rows of the newest period whose main figure, or its bound, changed most in the same stores. A change counts
+    /// more if more was measured.
     pub changes: Vec<Row>,
 }
 
@@ -71,7 +73,10 @@ pub struct Figure {
     pub count: Option<u64>,
     /// The denominator, or how many prices or scores there are.
     pub of: u64,
-    /// The value in the period before.
+    /// In a figure that ends with `_at_least` or `_at_most`: how many of `of` are open. They count as bad news.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open: Option<u64>,
+    /// The value in the period before, which may be from other stores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<f64>,
     /// The value less the one before.
@@ -80,6 +85,27 @@ pub struct Figure {
     /// The agreed share, on the shelves that have one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<f64>,
+    /// Only in the newest period.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub same_stores: Option<Comparison>,
+}
+
+/// A figure over what this period and the one before have both measured in the same store.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = InsightComparison)]
+pub struct Comparison {
+    /// The value in this period.
+    pub value: f64,
+    /// The value in the period before.
+    pub before: f64,
+    /// The value less the one before.
+    pub change: f64,
+    /// The denominator in this period.
+    pub of: u64,
+    /// How many of `of` are open.
+    pub open: u64,
+    /// How many were open in the period before.
+    pub open_before: u64,
 }
 
 impl Unit {
@@ -114,13 +140,21 @@ impl Scan {
             View::Repeated if !plan.uses(Dimension::Visit) => REPEATED_MIN,
             _ => 0,
         };
-        let main = if plan.view == View::Execution && self.level != Level::Visits {
-            3
+        // Only the figures about actions can be split by product.
+        let figures = if plan.view == View::Execution && self.level != Level::Visits {
+            3..6
         } else {
-            0
+            0..plan.view.figures().len()
         };
+        let main = plan.view.shown(figures.start);
         let unit = plan.view.figures()[main].1;
-        let keys = self.groups.starts.keys().filter(|key| key.period >= plan.from);
+        let keys = self
+            .groups
+            .starts
+            .keys()
+            .filter(|key| key.pass == Pass::All && key.period >= plan.from);
+        // A group is empty if an earlier visit has checked all that its own did not.
+        let keys = keys.filter(|key| figures.clone().any(|at| self.sum(**key, at)[1] > 0));
         let mut rows: Vec<(Key, Sum)> = keys.map(|key| (*key, self.sum(*key, main))).collect();
         rows.retain(|(_, [count, _])| *count >= least);
         let by_value = |one: Sum, other: Sum, sign: f64| {
@@ -152,7 +186,7 @@ impl Scan {
             from: plan.from,
             to: plan.to,
             by: plan.by.iter().map(|by| by.name().to_owned()).collect(),
-            figures: plan.view.figures()[main..]
+            figures: plan.view.figures()[figures]
                 .iter()
                 .map(|(name, _)| (*name).to_owned())
                 .collect(),
@@ -200,11 +234,31 @@ impl Scan {
         }
     }
 
+    /// The sums of a figure in the same stores: in the key's period, and in the one before.
+    fn compared(&self, key: Key, figure: usize) -> [Sum; 2] {
+        [
+            self.sum(
+                Key {
+                    pass: Pass::After,
+                    ..key
+                },
+                figure,
+            ),
+            self.sum_before(
+                Key {
+                    pass: Pass::Before,
+                    ..key
+                },
+                figure,
+            ),
+        ]
+    }
+
     /// Chance moves a figure by about one over the root of its denominator. So a change is weighted by that root, and
     /// a single store does not top the list.
     fn weight_of_change(&self, key: Key, figure: usize) -> Option<f64> {
         let unit = self.plan.view.figures()[figure].1;
-        let (now, before) = (self.sum(key, figure), self.sum_before(key, figure));
+        let [now, before] = self.compared(key, figure);
         let (value, earlier) = (unit.value(now)?, unit.value(before)?);
         let scale = if unit == Unit::Price {
             value.max(earlier)
@@ -220,13 +274,30 @@ impl Scan {
             let sum = self.sum(key, at);
             let (value, before) = (unit.value(sum)?, unit.value(self.sum_before(key, at)));
             let has_target = self.plan.view == View::Share && at == 0;
+            let view = self.plan.view;
+            let open = Some(at + view.bounds()).filter(|open| *open >= view.figures().len());
+            let same_stores = || {
+                let [now, earlier] = self.compared(key, at);
+                let (value, before) = (unit.value(now)?, unit.value(earlier)?);
+                let [[open, _], [open_before, _]] = open.map(|at| self.compared(key, at)).unwrap_or_default();
+                Some(Comparison {
+                    value,
+                    before,
+                    change: rounded(value - before),
+                    of: now[1],
+                    open,
+                    open_before,
+                })
+            };
             let figure = Figure {
+                open: open.map(|at| self.sum(key, at)[0]),
+                same_stores: same_stores(),
                 value,
                 count: (*unit == Unit::Ratio).then_some(sum[0]),
                 of: sum[1],
                 before,
                 change: before.map(|before| rounded(value - before)),
-                target: has_target.then(|| Unit::Mean.value(self.sum(key, 2))).flatten(),
+                target: has_target.then(|| Unit::Mean.value(self.sum(key, 3))).flatten(),
             };
             Some(((*name).to_owned(), figure))
         };

@@ -38,6 +38,31 @@ impl<'a> Day<'a> {
         Ok(Day { files, visits })
     }
 
+    /// Leaves out the visits with these ids. Returns true if the day had one of them.
+    pub fn remove(&mut self, ids: &[String]) -> Result<bool, InsightError> {
+        let before = self.visits.len();
+        for (at, file) in self.files.iter().enumerate() {
+            let column = file.column(Table::Visits, "visit")?;
+            self.visits
+                .retain(|(of, visit)| *of != at || !ids.iter().any(|id| id == file.word(column[*visit])));
+        }
+        Ok(self.visits.len() < before)
+    }
+
+    /// The numbers of the stores that were visited. A visit without photos does not count.
+    pub fn stores(&self) -> Result<Vec<String>, InsightError> {
+        let mut stores = Vec::new();
+        for (file, visits) in self.by_file() {
+            let (column, first_job) = (
+                file.column(Table::Visits, "store")?,
+                file.column(Table::Visits, "sequence")?,
+            );
+            let visits = visits.into_iter().filter(|visit| first_job[*visit] > 0);
+            stores.extend(visits.map(|visit| file.word(column[visit]).to_owned()));
+        }
+        Ok(stores)
+    }
+
     /// Each file with its visits that count.
     pub(crate) fn by_file(&self) -> impl Iterator<Item = (&Reader<'a>, Vec<usize>)> {
         self.files.iter().enumerate().map(|(at, file)| {

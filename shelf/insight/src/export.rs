@@ -13,7 +13,7 @@ use parquet::schema::parser::parse_message_type;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::file::Reader;
-use crate::tables::{Kind, Table};
+use crate::tables::{Kind, NOT_CHECKED, Table, meaning};
 use crate::{Answer, Day, InsightError};
 
 /// Tells spreadsheets that a file is UTF-8.
@@ -29,8 +29,11 @@ pub fn path(table: Table, environment: &str, day: Date) -> String {
     )
 }
 
-/// The columns of an export, each with the table that stores it. Each row begins with its visit and store.
-fn columns(table: Table) -> impl Iterator<Item = (Table, &'static str, Kind)> {
+/// A column of an export: the table that stores it, its name and its kind.
+type Column = (Table, &'static str, Kind);
+
+/// The columns of an export. Each row begins with its visit and store.
+fn columns(table: Table) -> impl Iterator<Item = Column> {
     let of = |table: Table| {
         table
             .columns()
@@ -42,25 +45,57 @@ fn columns(table: Table) -> impl Iterator<Item = (Table, &'static str, Kind)> {
         .chain(of(table))
 }
 
+/// Two columns of a row, and whether their cells show that it was checked.
+type Evidence = ([&'static str; 2], fn(u64, u64) -> bool);
+
+/// Files store 0 for what was not checked. Exports have null there.
+fn evidence(table: Table, column: &str) -> Option<Evidence> {
+    Some(match (table, column) {
+        (Table::Products, "price_ok") => (["agreed_price", "offer"], |agreed, offer| {
+            agreed > 0 && offer == 0
+        }),
+        (Table::Products, "offer") => (["agreed_price", "price_ok"], |agreed, is_ok| {
+            agreed > 0 && is_ok == 0
+        }),
+        (Table::Products, "facings" | "display_facings" | "cooler_facings") => {
+            (["status"; 2], |status, _| status != NOT_CHECKED)
+        }
+        (Table::Displays, "found") => (["checked", "found"], |checked, found| checked > 0 || found > 0),
+        (Table::Visits, "facings_as_planned") => (["facings_planned"; 2], |planned, _| planned > 0),
+        (Table::Visits, "displays_found") => (["displays_agreed"; 2], |agreed, _| agreed > 0),
+        _ => return None,
+    })
+}
+
+fn is_optional((table, name, kind): Column) -> bool {
+    matches!(kind, Kind::Scaled(_) | Kind::MaybeCount) || evidence(table, name).is_some()
+}
+
 /// One column of an export of `table`, for these visits.
 fn cells(
     file: &Reader<'_>,
     visits: &[usize],
     table: Table,
-    from: Table,
-    name: &str,
-) -> Result<Vec<u64>, InsightError> {
-    let column = file.column(from, name)?;
+    (from, name, kind): Column,
+) -> Result<Vec<Option<u64>>, InsightError> {
+    let shift = u64::from(matches!(kind, Kind::Scaled(_) | Kind::MaybeCount));
+    let mut column = Vec::from_iter(
+        file.column(from, name)?
+            .into_iter()
+            .map(|cell| cell.checked_sub(shift)),
+    );
+    if let Some(([one, other], is_checked)) = evidence(from, name) {
+        let both = file.column(from, one)?.into_iter().zip(file.column(from, other)?);
+        for (cell, (one, other)) in column.iter_mut().zip(both) {
+            *cell = cell.filter(|_| is_checked(one, other));
+        }
+    }
     let rows = visits
         .iter()
         .flat_map(|visit| file.rows(table, *visit).map(move |row| (*visit, row)));
     Ok(rows
         .map(|(visit, row)| column[if from == table { row } else { visit }])
         .collect())
-}
-
-fn unscaled(cell: u64, scale: u32) -> Option<f64> {
-    Some(cell.checked_sub(1)? as f64 / f64::from(scale))
 }
 
 impl From<ParquetError> for InsightError {
@@ -71,11 +106,18 @@ impl From<ParquetError> for InsightError {
 
 /// A day's rows of one table as a Parquet file. The day is not a column: the file's [`path`] has it.
 pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
-    let field = |(_, name, kind)| match kind {
-        Kind::Text => format!("required binary {name} (STRING);"),
-        Kind::Count => format!("required int64 {name};"),
-        Kind::Flag => format!("required boolean {name};"),
-        Kind::Scaled(_) => format!("optional double {name};"),
+    let field = |column @ (_, name, kind): Column| {
+        let need = if is_optional(column) {
+            "optional"
+        } else {
+            "required"
+        };
+        match kind {
+            Kind::Text => format!("{need} binary {name} (STRING);"),
+            Kind::Count | Kind::MaybeCount => format!("{need} int64 {name};"),
+            Kind::Flag => format!("{need} boolean {name};"),
+            Kind::Scaled(_) => format!("{need} double {name};"),
+        }
     };
     let fields: String = columns(table).map(field).collect();
     let schema = parse_message_type(&format!("message {} {{ {fields} }}", table.name()))?;
@@ -87,13 +129,16 @@ pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
         if visits.iter().all(|visit| file.rows(table, *visit).is_empty()) {
             continue;
         }
-        let words: Vec<ByteArray> = file.words().map(ByteArray::from).collect();
+        let mut words: Vec<ByteArray> = file.words().map(ByteArray::from).collect();
         let mut group = writer.next_row_group()?;
-        for (from, name, kind) in columns(table) {
+        for which @ (_, name, _) in columns(table) {
+            if let Some(empty) = words.first_mut() {
+                *empty = meaning(name, "").into();
+            }
             let column = group
                 .next_column()?
                 .ok_or_else(|| InsightError::unwritable(name))?;
-            write_column(column, kind, &cells(file, &visits, table, from, name)?, &words)?;
+            write_column(column, which, &cells(file, &visits, table, which)?, &words)?;
         }
         group.close()?;
     }
@@ -102,30 +147,31 @@ pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
 
 fn write_column(
     mut column: SerializedColumnWriter<'_>,
-    kind: Kind,
-    cells: &[u64],
+    which: Column,
+    cells: &[Option<u64>],
     words: &[ByteArray],
 ) -> Result<(), ParquetError> {
-    let cells = cells.iter().copied();
-    match kind {
+    let known =
+        is_optional(which).then(|| Vec::from_iter(cells.iter().map(|cell| i16::from(cell.is_some()))));
+    let (known, cells) = (known.as_deref(), cells.iter().flatten().copied());
+    match which.2 {
         Kind::Text => {
             let values: Vec<_> = cells.map(|code| words[code as usize].clone()).collect();
-            column.typed::<ByteArrayType>().write_batch(&values, None, None)?
+            column
+                .typed::<ByteArrayType>()
+                .write_batch(&values, known, None)?
         }
-        Kind::Count => {
+        Kind::Count | Kind::MaybeCount => {
             let values: Vec<_> = cells.map(|count| count as i64).collect();
-            column.typed::<Int64Type>().write_batch(&values, None, None)?
+            column.typed::<Int64Type>().write_batch(&values, known, None)?
         }
         Kind::Flag => {
             let values: Vec<_> = cells.map(|flag| flag == 1).collect();
-            column.typed::<BoolType>().write_batch(&values, None, None)?
+            column.typed::<BoolType>().write_batch(&values, known, None)?
         }
         Kind::Scaled(scale) => {
-            let known: Vec<_> = cells.clone().map(|cell| i16::from(cell > 0)).collect();
-            let values: Vec<_> = cells.filter_map(|cell| unscaled(cell, scale)).collect();
-            column
-                .typed::<DoubleType>()
-                .write_batch(&values, Some(&known), None)?
+            let values: Vec<_> = cells.map(|cell| cell as f64 / f64::from(scale)).collect();
+            column.typed::<DoubleType>().write_batch(&values, known, None)?
         }
     };
     column.close()
@@ -154,16 +200,18 @@ pub fn csv_head(table: Table) -> String {
 pub fn csv_lines(date: Date, day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
     let (mut writer, date) = (csv::Writer::from_writer(Vec::new()), date.to_string());
     for (file, visits) in day.by_file() {
-        let all =
-            columns(table).map(|(from, name, kind)| Ok((kind, cells(file, &visits, table, from, name)?)));
+        let all = columns(table).map(|column| Ok((column, cells(file, &visits, table, column)?)));
         let all = all.collect::<Result<Vec<_>, InsightError>>()?;
         for row in 0..all[0].1.len() {
-            let fields = all.iter().map(|(kind, cells)| match kind {
-                Kind::Text => as_text(file.word(cells[row])).into_owned(),
-                Kind::Count => cells[row].to_string(),
-                Kind::Flag => (cells[row] == 1).to_string(),
-                Kind::Scaled(scale) => or_empty(unscaled(cells[row], *scale)),
-            });
+            let fields = all
+                .iter()
+                .map(|((_, name, kind), cells)| match (kind, cells[row]) {
+                    (_, None) => String::new(),
+                    (Kind::Text, Some(code)) => as_text(meaning(name, file.word(code))).into_owned(),
+                    (Kind::Count | Kind::MaybeCount, Some(count)) => count.to_string(),
+                    (Kind::Flag, Some(flag)) => (flag == 1).to_string(),
+                    (Kind::Scaled(scale), Some(cell)) => (cell as f64 / f64::from(*scale)).to_string(),
+                });
             writer
                 .write_record(std::iter::once(date.clone()).chain(fields))
                 .map_err(InsightError::unwritable)?;
@@ -174,6 +222,7 @@ pub fn csv_lines(date: Date, day: &Day<'_>, table: Table) -> Result<Vec<u8>, Ins
 
 impl Answer {
     /// The rows as CSV. Each figure has five columns: its value, and then `_count`, `_of`, `_before` and `_target`.
+    /// Behind all those, each has `_open` and `_same_stores_change`.
     pub fn csv(&self) -> Result<Vec<u8>, InsightError> {
         let mut writer = csv::Writer::from_writer(BYTE_ORDER_MARK.as_bytes().to_vec());
         let named = || {
@@ -190,6 +239,9 @@ impl Answer {
         );
         for name in &self.figures {
             head.extend(["", "_count", "_of", "_before", "_target"].map(|end| format!("{name}{end}")));
+        }
+        for name in &self.figures {
+            head.extend(["_open", "_same_stores_change"].map(|end| format!("{name}{end}")));
         }
         writer.write_record(head).map_err(InsightError::unwritable)?;
         for row in &self.rows {
@@ -210,6 +262,10 @@ impl Answer {
                         or_empty(one.target),
                     ]
                 }));
+            }
+            for figure in self.figures.iter().map(|name| row.figures.get(name)) {
+                line.push(or_empty(figure.and_then(|one| one.open)));
+                line.push(or_empty(figure.and_then(|one| Some(one.same_stores?.change))));
             }
             writer.write_record(line).map_err(InsightError::unwritable)?;
         }

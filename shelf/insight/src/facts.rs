@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rebound_shelf::report::{Listing, PriceCheck, Report, ShareKind, Task};
+use rebound_shelf::visit::SceneKind;
 
 use crate::file::Builder;
 use crate::tables::Cell::Text;
@@ -30,7 +31,7 @@ impl Builder {
     }
 
     fn add_visit(&mut self, report: &Report) {
-        let (store, figures) = (&report.store, &report.figures);
+        let (store, figures, stock) = (&report.store, &report.figures, report.stock());
         let [planogram, displays] = [figures.planogram_compliance, figures.displays]
             .map(|ratio| ratio.map_or((0, 0), |ratio| (ratio.count, ratio.of)));
         // Ids of jobs grow with time, so they order the visits of one day.
@@ -54,6 +55,13 @@ impl Builder {
                 Cell::of(planogram.1),
                 Cell::of(displays.0),
                 Cell::of(displays.1),
+                Cell::scaled(Some(stock.present)),
+                Cell::scaled(Some(stock.open())),
+                Cell::scaled(Some(stock.missing)),
+                Cell::scaled(Some(stock.total)),
+                Cell::scaled(Some(report.unanswered())),
+                Cell::fraction(report.score_at_least()),
+                Cell::of(report.sections.is_spot_check()),
             ],
         );
     }
@@ -69,6 +77,19 @@ impl Builder {
         }
         for one in &report.assortment {
             let tag = tags.get(one.sku.as_str());
+            let facings_in = |scene| {
+                let sections = report
+                    .sections
+                    .photographed
+                    .iter()
+                    .filter(|section| section.scene == scene);
+                Cell::of(
+                    sections
+                        .filter_map(|section| section.facings.get(&one.sku))
+                        .sum::<u32>()
+                        .min(one.facings),
+                )
+            };
             self.row(
                 Table::Products,
                 &[
@@ -84,17 +105,21 @@ impl Builder {
                     Cell::scaled(tag.and_then(|tag| Some(tag.agreed?.0))),
                     Cell::of(tag.is_some_and(|tag| tag.ok == Some(true))),
                     Text(&one.currency),
+                    Cell::of(tag.is_some_and(|tag| tag.offer)),
+                    Cell::of(report.is_in_doubt(one)),
+                    facings_in(SceneKind::Display),
+                    facings_in(SceneKind::Cooler),
                 ],
             );
         }
     }
 
     fn add_shares(&mut self, report: &Report) {
-        for share in report
-            .shares
-            .iter()
-            .filter(|share| share.kind != ShareKind::Manufacturer)
-        {
+        let all = report
+            .shares_by_scene()
+            .into_iter()
+            .flat_map(|(scene, shares)| shares.iter().map(move |share| (scene, share)));
+        for (scene, share) in all.filter(|(_, share)| share.kind != ShareKind::Manufacturer) {
             let is_own = |one: &Listing| one.own && one.brand == share.name;
             let own = share.kind == ShareKind::Brand && report.assortment.iter().any(is_own);
             self.row(
@@ -105,8 +130,9 @@ impl Builder {
                     Cell::of(own),
                     Cell::of(share.facings.count),
                     Cell::of(share.facings.of),
-                    Cell::fraction(share.target),
+                    Cell::fraction(share.target.filter(|_| scene != SceneKind::Display)),
                     Cell::of(share.uncertain),
+                    Text(scene.name()),
                 ],
             );
         }

@@ -5,6 +5,7 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 use jiff::civil::Date;
 
+use crate::counted::Pass;
 use crate::query::View;
 
 /// A code for each dimension of a scan. Stored sums have more dimensions than a query may name.
@@ -14,6 +15,7 @@ pub(crate) type Codes = [u32; 7];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Key {
     pub period: Date,
+    pub pass: Pass,
     pub codes: Codes,
 }
 
@@ -21,7 +23,7 @@ impl Hash for Key {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let (period, [a, b, c, d, e, f, g]) = (self.period, self.codes.map(u64::from));
         let day = (period.year() as u64) << 16 | (period.month() as u64) << 8 | period.day() as u64;
-        state.write_u64(day << 32 | a);
+        state.write_u64((self.pass as u64) << 62 ^ day << 32 ^ a);
         state.write_u64(b ^ (c << 11) ^ (d << 22) ^ (e << 33) ^ (f << 44) ^ (g << 55));
     }
 }
@@ -66,17 +68,46 @@ impl View {
         self.figures().iter().map(|(name, _)| *name)
     }
 
+    /// The index of the figure that people see in the place of this one: its bound, if it has one.
+    pub(crate) fn shown(self, figure: usize) -> usize {
+        let name = self.figures()[figure].0;
+        let is_bound = |other: &str| matches!(other.strip_prefix(name), Some("_at_least" | "_at_most"));
+        self.figure_names().position(is_bound).unwrap_or(figure)
+    }
+
+    /// The names of the figures for people, each with that of the figure whose numbers they see.
+    pub fn shown_names(self) -> impl Iterator<Item = [&'static str; 2]> {
+        let all = self.figures();
+        (0..all.len() - self.bounds()).map(move |at| [all[at].0, all[self.shown(at)].0])
+    }
+
+    /// How many of the last figures are bounds: they count what is open as bad news.
+    pub(crate) fn bounds(self) -> usize {
+        match self {
+            View::Distribution | View::Availability => 2,
+            View::Execution => 1,
+            _ => 0,
+        }
+    }
+
     /// The view's figures, the main one first.
     pub(crate) fn figures(self) -> &'static [(&'static str, Unit)] {
         use Unit::{Mean, Price, Ratio};
         match self {
-            View::Distribution => &[("distribution", Ratio), ("must_stock", Ratio)],
+            View::Distribution => &[
+                ("distribution", Ratio),
+                ("must_stock", Ratio),
+                ("distribution_at_least", Ratio),
+                ("must_stock_at_least", Ratio),
+            ],
             View::Availability => &[
                 ("availability", Ratio),
                 ("out_of_stock", Ratio),
                 ("checked", Ratio),
+                ("availability_at_least", Ratio),
+                ("out_of_stock_at_most", Ratio),
             ],
-            View::Share => &[("share", Ratio), ("targets_met", Ratio)],
+            View::Share => &[("share", Ratio), ("targets_met", Ratio), ("uncertain", Ratio)],
             View::Prices => &[
                 ("median", Price),
                 ("lowest", Price),
@@ -90,13 +121,15 @@ impl View {
                 ("done", Ratio),
                 ("not_possible", Ratio),
                 ("wrong", Ratio),
+                ("score_at_least", Mean),
             ],
             View::Gaps | View::Repeated => &[("out_of_stock", Ratio)],
         }
     }
 }
 
-/// For each group, a sum for each figure of the view. [`View::Share`] has one more, for the target.
+/// For each group, a sum for each figure of the view. Then each [bound](View::bounds) has one for what is open, and
+/// [`View::Share`] one for the target.
 pub(crate) struct Groups {
     /// Where each group's sums begin.
     pub starts: ByKey<usize>,
@@ -112,7 +145,7 @@ impl Groups {
             starts: ByKey::default(),
             sums: Vec::new(),
             last: None,
-            width: view.figures().len() + usize::from(view == View::Share),
+            width: view.figures().len() + view.bounds() + usize::from(view == View::Share),
         }
     }
 
@@ -136,23 +169,5 @@ impl Groups {
             sum[0].saturating_add(count.into()),
             sum[1].saturating_add(of.into()),
         ];
-    }
-}
-
-/// What has been counted for one store in the current period: a bit for each product, category or figure.
-#[derive(Clone, Default)]
-pub(crate) struct Counted(Vec<u64>);
-
-impl Counted {
-    /// True the first time that it is called with this code.
-    #[inline]
-    pub fn is_first(&mut self, code: u32) -> bool {
-        let (word, bit) = (code as usize / 64, 1 << (code % 64));
-        if word >= self.0.len() {
-            self.0.resize(word + 1, 0);
-        }
-        let is_first = self.0[word] & bit == 0;
-        self.0[word] |= bit;
-        is_first
     }
 }

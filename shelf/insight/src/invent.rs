@@ -158,6 +158,13 @@ impl Market {
                 Cell::of(100u32),
                 Cell::of(displays),
                 Cell::of(2u32),
+                Cell::scaled(None),
+                Cell::scaled(None),
+                Cell::scaled(None),
+                Cell::scaled(None),
+                Cell::scaled(Some(0)),
+                Cell::fraction(Some(score)),
+                Cell::of(false),
             ],
         );
         to.row(
@@ -184,6 +191,7 @@ impl Market {
                         Cell::of(all),
                         Cell::fraction((rank == 0).then_some(TARGET)),
                         Cell::of(false),
+                        Text("main"),
                     ],
                 );
             }
@@ -240,6 +248,10 @@ impl Market {
             Cell::scaled(price.filter(|_| own).map(|_| usual)),
             Cell::of(own && price == Some(usual)),
             Text(currency),
+            Cell::of(false),
+            Cell::of(false),
+            Cell::of(0u32),
+            Cell::of(0u32),
         ];
         to.row(Table::Products, &[&product[..], &seen].concat());
         if status == "missing" || (own && price.is_some() && is_reduced) {

@@ -5,6 +5,7 @@
 //! them for other programs. A [`Span`] is a week or a month, whose stored sums save a scan from reading its days.
 
 mod answer;
+mod counted;
 mod day;
 pub mod export;
 mod facts;
@@ -21,12 +22,12 @@ mod tables;
 #[cfg(test)]
 mod tests;
 
-pub use answer::{Answer, Figure, Row};
+pub use answer::{Answer, Comparison, Figure, Row};
 pub use day::{Day, FILE_VISITS_MAX, files_to_merge};
 pub use file::{Builder, File};
 pub use lists::{DayFiles, Days, Span, Stored, StoredSums};
 pub use query::{Dimension, Period, Query, Sort, View};
-pub use scan::Scan;
+pub use scan::{Scan, Step};
 pub use tables::Table;
 
 /// Why there is no answer.

@@ -7,8 +7,9 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::counted::Pass;
 use crate::query::Period;
-use crate::scan::Scan;
+use crate::scan::{Scan, Step};
 use crate::sums::{CUTS, method};
 
 /// Fewest visits of a period that gets sums. A scan of fewer takes milliseconds.
@@ -40,6 +41,9 @@ pub struct DayFiles {
     /// One day of a week or month lists its sums. Earlier versions ignore this field, and drop it when they write.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sums: BTreeMap<Period, StoredSums>,
+    /// Likewise for its comparison with the period before.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub comparisons: BTreeMap<Period, StoredSums>,
 }
 
 impl DayFiles {
@@ -61,13 +65,17 @@ pub struct StoredSums {
     pub files: Vec<Option<String>>,
 }
 
-/// One period with its facts.
+/// One period with its facts, or its comparison with the period before.
 pub struct Span {
     pub(crate) period: Period,
     pub(crate) first: Date,
     pub(crate) source: String,
     /// The days that have facts, the newest first. There is at least one.
-    pub days: Vec<(Date, DayFiles)>,
+    days: Vec<(Date, DayFiles)>,
+    /// In a comparison, those of the period before.
+    before: Vec<(Date, DayFiles)>,
+    /// True if the scan has read `days` already.
+    is_marked: bool,
 }
 
 impl Span {
@@ -88,6 +96,8 @@ impl Span {
                 first: period.first_day(days[0].0),
                 source: format!("{:032x}", xxh3_128(source.as_bytes())),
                 days: days.to_vec(),
+                before: Vec::new(),
+                is_marked: false,
             }
         };
         days.chunk_by(|one, other| {
@@ -97,17 +107,74 @@ impl Span {
         .collect()
     }
 
+    /// The comparison of the first two spans; `None` unless one follows the other.
+    fn comparison(spans: &[Span]) -> Option<Span> {
+        let [after, before] = spans.first_chunk()?;
+        (before.period.last_day(before.first).tomorrow().ok()? == after.first).then(|| Span {
+            source: format!("{}{}", after.source, before.source),
+            days: after.days.clone(),
+            before: before.days.clone(),
+            ..*after
+        })
+    }
+
+    pub(crate) fn is_comparison(&self) -> bool {
+        !self.before.is_empty()
+    }
+
+    /// What to give to [`Scan::add`], in this order.
+    pub fn steps(&self) -> Vec<(Step, DayFiles)> {
+        let passes: &[Pass] = match (self.is_comparison(), self.is_marked) {
+            (false, _) => &[Pass::All],
+            (true, true) => &[Pass::Before, Pass::After],
+            (true, false) => &[Pass::Marks, Pass::Before, Pass::After],
+        };
+        let steps = |&pass: &Pass| {
+            let days = if pass == Pass::Before {
+                &self.before
+            } else {
+                &self.days
+            };
+            days.iter()
+                .map(move |(date, day)| (Step { date: *date, pass }, day.clone()))
+        };
+        passes.iter().flat_map(steps).collect()
+    }
+
+    fn listed<'a>(&self, day: &'a DayFiles) -> Option<&'a StoredSums> {
+        let lists = if self.is_comparison() {
+            &day.comparisons
+        } else {
+            &day.sums
+        };
+        lists.get(&self.period)
+    }
+
     /// The weeks and months that need new sums, the newest first. `bad` has digests of sums that could not be read.
     pub fn due(days: &Days, today: Date, bad: &[String]) -> Vec<Span> {
         let all = [Period::Month, Period::Week].map(|period| Span::split(period, days.iter()));
-        let mut due = Vec::from_iter(all.into_iter().flatten().filter(|span| span.is_due(today, bad)));
+        let comparisons = Vec::from_iter(
+            all.iter()
+                .flat_map(|spans| spans.windows(2))
+                .filter_map(Span::comparison),
+        );
+        let mut due = Vec::from_iter(
+            all.into_iter()
+                .flatten()
+                .chain(comparisons)
+                .filter(|span| span.is_due(today, bad)),
+        );
         due.sort_by_key(|span| std::cmp::Reverse(span.days[0].0));
         due
     }
 
     /// True if the period needs new sums. One that still runs gets none: its next visit would make them stale.
     pub fn is_due(&self, today: Date, bad: &[String]) -> bool {
-        let files = self.days.iter().flat_map(|(_, day)| day.all());
+        let files = self
+            .days
+            .iter()
+            .chain(&self.before)
+            .flat_map(|(_, day)| day.all());
         self.period != Period::All
             && self.period.last_day(self.first) < today
             && files.map(|file| file.visits).sum::<usize>() >= SUMMED_VISITS_MIN
@@ -117,7 +184,7 @@ impl Span {
     }
 
     fn current(&self) -> Option<&StoredSums> {
-        let mut listed = self.days.iter().filter_map(|(_, day)| day.sums.get(&self.period));
+        let mut listed = self.days.iter().filter_map(|(_, day)| self.listed(day));
         listed.find(|sums| sums.source == self.source)
     }
 
@@ -135,23 +202,33 @@ impl Span {
 
     /// The day that lists the sums. It stays the same, so that new sums replace the old.
     pub fn listed_on(&self) -> Date {
-        let listing = self
-            .days
-            .iter()
-            .find(|(_, day)| day.sums.contains_key(&self.period));
+        let listing = self.days.iter().find(|(_, day)| self.listed(day).is_some());
         listing.unwrap_or(&self.days[0]).0
     }
 
     /// Lists the files of [`Span::scans`] in the day [`Span::listed_on`].
     pub fn list(&self, day: &mut DayFiles, files: Vec<Option<String>>) {
         let source = self.source.clone();
-        day.sums.insert(self.period, StoredSums { source, files });
+        let lists = if self.is_comparison() {
+            &mut day.comparisons
+        } else {
+            &mut day.sums
+        };
+        lists.insert(self.period, StoredSums { source, files });
     }
 }
 
 impl Scan {
-    /// The periods that the scan needs, the newest first.
+    /// The periods that the scan needs, the newest first, and then the comparison of the newest.
     pub fn spans(&self, days: &Days) -> Vec<Span> {
-        Span::split(self.plan.period, days.range(self.days()))
+        let mut spans = Span::split(self.plan.period, days.range(self.days()));
+        if let Some(comparison) = Span::comparison(&spans).filter(|_| self.plan.compares) {
+            let is_marked = spans[0].sums_for(self).is_none();
+            spans.push(Span {
+                is_marked,
+                ..comparison
+            });
+        }
+        spans
     }
 }

@@ -83,6 +83,7 @@ pub enum Dimension {
     Product,
     Task,
     Currency,
+    Scene,
     /// Queries only filter by it.
     #[serde(skip)]
     Own,
@@ -95,13 +96,13 @@ impl Dimension {
     pub fn name(self) -> &'static str {
         [
             "region", "chain", "channel", "store", "rep", "visit", "day", "category", "brand", "product",
-            "task", "currency", "own",
+            "task", "currency", "scene", "own",
         ][self as usize]
     }
 
-    /// True if all facings of a visit's category have the same value.
+    /// True if all facings of a category in one scene of a visit have the same value.
     pub(crate) fn is_of_shelf(self) -> bool {
-        self.is_of_visit() || self == Dimension::Category
+        self.is_of_visit() || matches!(self, Dimension::Category | Dimension::Scene)
     }
 
     /// True if all rows of a visit have the same value.
@@ -137,7 +138,7 @@ pub struct Query {
     /// A day of the last period; by default the newest day with facts.
     #[param(value_type = Option<String>, format = Date)]
     pub to: Option<Date>,
-    /// Up to three of region, chain, channel, store, rep, visit, day, category, brand, product and task, with commas.
+    /// Up to three of region, chain, channel, store, rep, visit, day, category, brand, product, task and scene, with commas.
     pub by: Option<String>,
     /// Only stores of this sales region.
     pub region: Option<String>,
@@ -159,6 +160,12 @@ pub struct Query {
     pub task: Option<String>,
     /// Only this currency, in `prices`.
     pub currency: Option<String>,
+    /// Only this scene, in `share`: main, display or cooler.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scene: Option<String>,
+    /// False leaves out `changes` and `same_stores`, which is quicker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compare: Option<bool>,
     /// Only our own products, or only those of others.
     pub own: Option<bool>,
     /// The order within a period. The newest period comes first.
@@ -203,6 +210,8 @@ pub(crate) struct Plan {
     pub sort: Option<Sort>,
     pub limit: usize,
     pub offset: usize,
+    /// Whether the newest period is compared with the one before, in the same stores.
+    pub compares: bool,
 }
 
 impl Plan {
@@ -251,6 +260,7 @@ impl Plan {
             (Dimension::Product, query.product),
             (Dimension::Task, query.task),
             (Dimension::Currency, query.currency),
+            (Dimension::Scene, query.scene),
             (Dimension::Own, query.own.map(|own| own.to_string())),
         ];
         let mut plan = Plan {
@@ -258,6 +268,9 @@ impl Plan {
             period: if is_list { Period::All } else { asked },
             from: asked.first_day(from),
             to: asked.last_day(to),
+            compares: query.compare != Some(false)
+                && !by.contains(&Dimension::Visit)
+                && !by.contains(&Dimension::Day),
             by,
             filters: filters
                 .into_iter()
@@ -272,6 +285,9 @@ impl Plan {
         }
         if plan.uses(Dimension::Currency) && view != View::Prices {
             return invalid("currency", "only the view prices has currencies");
+        }
+        if plan.uses(Dimension::Scene) && view != View::Share {
+            return invalid("scene", "only the view share has scenes");
         }
         let whose = [Dimension::Brand, Dimension::Product, Dimension::Own];
         if view == View::Share && !whose.into_iter().any(|by| plan.uses(by)) {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use crate::InsightError;
 use crate::file::{Reader, damaged};
 use crate::query::Dimension;
-use crate::tables::Table;
+use crate::tables::{Table, meaning};
 
 /// The values of one dimension. Codes count from 0, so they can index lists.
 #[derive(Default)]
@@ -113,7 +113,7 @@ impl Dictionaries {
         let codes = column.map(|row, word| match known.get_mut(word as usize) {
             Some(Some(code)) => *code,
             Some(new) => {
-                let code = dictionary.code(file.word(word));
+                let code = dictionary.code(meaning(dimension.name(), file.word(word)));
                 if dictionary.has_names && !dictionary.names.contains_key(&code) {
                     unnamed.push((code, row));
                 }

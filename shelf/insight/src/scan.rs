@@ -6,18 +6,41 @@
 use std::ops::{Range, RangeInclusive};
 
 use jiff::civil::Date;
+use rebound_shelf::visit::SceneKind;
 
 use crate::InsightError;
+use crate::counted::{Counted, Marks, Pass};
 use crate::day::Day;
 use crate::file::Reader;
-use crate::groups::{ByKey, Counted, Groups, Key};
+use crate::groups::{ByKey, Groups, Key};
 use crate::prices::Prices;
 use crate::query::{Dimension, Level, Plan, Query, View};
 use crate::rows::{Dictionaries, Rows};
-use crate::tables::{MISSING, NOT_CHECKED, PRESENT, Table, VERDICTS, WHOLE};
+use crate::tables::Table;
+
+mod views;
+
+use views::Fallback;
 
 /// Most groups in all periods of a scan. Each takes 100 to 200 bytes.
 const GROUPS_MAX: usize = 1_000_000;
+/// Most [`Fallback`]s of one period. Each takes 16 bytes.
+const FALLBACKS_MAX: usize = 20_000_000;
+/// The scenes in the order of their codes.
+const SCENES: [SceneKind; 4] = [
+    SceneKind::Main,
+    SceneKind::Display,
+    SceneKind::Cooler,
+    SceneKind::Other,
+];
+
+/// A day that a scan must read, and why.
+#[derive(Clone, Copy, Debug)]
+pub struct Step {
+    /// The day.
+    pub date: Date,
+    pub(crate) pass: Pass,
+}
 
 /// A view that is being computed. It holds one day and the sums, however many days there are.
 pub struct Scan {
@@ -27,12 +50,17 @@ pub struct Scan {
     pub(crate) groups: Groups,
     /// For [`View::Share`], all facings of a group's shelves, by [`Scan::shelves_of`].
     pub(crate) facings: ByKey<u64>,
-    /// The dimensions of visits, and those of their rows.
+    /// The dimensions of visits, those of their sections in [`View::Share`], and those of their rows.
     of_visits: Selection,
+    of_sections: Selection,
     of_rows: Selection,
-    period: Date,
+    /// The first day of the period that is being read.
+    period: Option<(Date, Pass)>,
     /// By store, in this period.
-    counted: Vec<Counted>,
+    marks: Vec<Marks>,
+    /// Those of the newest period, and in a comparison those of the pass before.
+    other_marks: Option<Vec<Marks>>,
+    fallbacks: Vec<Fallback>,
     /// Of this period.
     pub(crate) prices: Prices,
 }
@@ -70,15 +98,17 @@ struct Loaded {
     visits: Rows,
     /// Of [`Scan::table`].
     rows: Rows,
-    /// For [`View::Share`], the facings of each category.
-    categories: Rows,
+    /// For [`View::Share`], the rows of [`Table::Shares`].
+    sections: Rows,
 }
 
 /// A visit as the views see it.
 struct Visit<'a> {
     /// `None`: a filter rejects the visit.
     key: Option<Key>,
-    counted: &'a mut Counted,
+    /// The store's code; 0: not known.
+    store: u32,
+    counted: Counted<'a>,
     file: &'a Loaded,
     index: usize,
     rows: Range<usize>,
@@ -96,33 +126,44 @@ impl Scan {
         let mut dictionaries = Dictionaries::default();
         // Code 0 is the unknown store.
         dictionaries.0[Dimension::Store as usize].code("");
-        let mut selections = [Selection::default(), Selection::default()];
+        for scene in SCENES {
+            dictionaries.0[Dimension::Scene as usize].code(scene.name());
+        }
+        let mut selections = <[Selection; 3]>::default();
+        let place = |by: &Dimension| {
+            if by.is_of_visit() {
+                2
+            } else {
+                usize::from(view == View::Share && by.is_of_shelf())
+            }
+        };
         for (at, by) in plan
             .by
             .iter()
             .enumerate()
             .filter(|(_, by)| **by != Dimension::Day)
         {
-            selections[usize::from(by.is_of_visit())].by.push((at, *by));
+            selections[place(by)].by.push((at, *by));
             dictionaries.0[*by as usize].has_names = matches!(by, Dimension::Store | Dimension::Product);
         }
         for (by, value) in &plan.filters {
             let code = dictionaries.0[*by as usize].code(value);
-            selections[usize::from(by.is_of_visit())]
-                .filters
-                .push((*by, code));
+            selections[place(by)].filters.push((*by, code));
         }
-        let [of_rows, of_visits] = selections;
+        let [of_rows, of_sections, of_visits] = selections;
         Scan {
             level: plan.level(),
-            period: plan.to,
+            period: None,
+            of_sections,
             plan,
             dictionaries,
             of_visits,
             of_rows,
             groups: Groups::new(view),
             facings: ByKey::default(),
-            counted: Vec::new(),
+            marks: Vec::new(),
+            other_marks: None,
+            fallbacks: Vec::new(),
             prices: Prices::default(),
         }
     }
@@ -132,16 +173,22 @@ impl Scan {
         self.plan.before(self.plan.from).unwrap_or(self.plan.from)..=self.plan.to
     }
 
-    /// Adds one of [`Scan::days`]. The newest must come first.
-    pub fn add(&mut self, date: Date, day: &Day<'_>) -> Result<(), InsightError> {
+    /// Adds the next of the [steps](crate::Span::steps) of [`Scan::spans`].
+    pub fn add(&mut self, Step { date, pass }: Step, day: &Day<'_>) -> Result<(), InsightError> {
         let mut key = Key {
-            period: self.go_to(date),
+            period: self.go_to(date, pass),
+            pass,
             codes: Default::default(),
         };
         if let Some(at) = self.plan.by.iter().position(|by| *by == Dimension::Day) {
             key.codes[at] = self.dictionaries.0[Dimension::Day as usize].code(&date.to_string());
         }
-        let (mut counted, table) = (std::mem::take(&mut self.counted), self.table());
+        let (mut marks, other_marks, table) = (
+            std::mem::take(&mut self.marks),
+            self.other_marks.take(),
+            self.table(),
+        );
+        let nothing = Marks::default();
         // A file is unpacked only from its first visit to its last, which saves memory and misses of the cache.
         let mut files: Vec<Option<Loaded>> = day.files.iter().map(|_| None).collect();
         let mut last = vec![0; files.len()];
@@ -151,21 +198,33 @@ impl Scan {
                 Some(file) => file,
                 none => none.insert(self.load(&day.files[at])?),
             };
-            counted.resize_with(
+            marks.resize_with(
                 self.dictionaries.0[Dimension::Store as usize].words.len(),
-                Counted::default,
+                Marks::default,
             );
-            // Each visit without a store counts as a store of its own.
-            counted[0] = Counted::default();
+            let store = file.visits.code(Dimension::Store, index);
+            // Each visit without a store counts as a store of its own, which no other period has.
+            marks[0] = Marks::default();
+            marks[store as usize].is_visited = store > 0;
+            let other = other_marks.as_ref().and_then(|all| all.get(store as usize));
+            let other = (pass > Pass::Marks).then(|| other.unwrap_or(&nothing));
             let visit = Visit {
-                key: self.of_visits.key(key, &file.visits, index),
-                counted: &mut counted[file.visits.code(Dimension::Store, index) as usize],
+                key: self
+                    .of_visits
+                    .key(key, &file.visits, index)
+                    .filter(|_| pass != Pass::Marks),
+                store,
+                counted: Counted {
+                    marks: &mut marks[store as usize],
+                    other,
+                },
                 file,
                 index,
                 rows: day.files[at].rows(table, index),
                 shares: day.files[at].rows(Table::Shares, index),
             };
             match self.plan.view {
+                _ if other.is_some_and(|other| !other.is_visited) => {}
                 View::Share => self.add_shares(visit),
                 View::Prices => self.add_prices(visit),
                 View::Execution => self.add_execution(visit),
@@ -177,22 +236,28 @@ impl Scan {
                 files[at] = None;
             }
         }
-        self.counted = counted;
+        (self.marks, self.other_marks) = (marks, other_marks);
         self.check_size()
     }
 
     /// Moves on to the period that has this day, and returns its first day.
-    pub(crate) fn go_to(&mut self, date: Date) -> Date {
+    pub(crate) fn go_to(&mut self, date: Date, pass: Pass) -> Date {
         let period = self.plan.period_of(date);
-        if period != self.period {
+        if Some((period, pass)) != self.period {
             self.end_period();
-            self.period = period;
+            self.period = Some((period, pass));
         }
         period
     }
 
+    /// True if there are more groups than `most`. A comparison may have each once more.
+    pub(crate) fn has_more_groups(&self, most: usize) -> bool {
+        let compares = self.period.is_some_and(|(_, pass)| pass != Pass::All);
+        self.groups.starts.len() > most * (1 + usize::from(compares)) || self.fallbacks.len() > FALLBACKS_MAX
+    }
+
     pub(crate) fn check_size(&self) -> Result<(), InsightError> {
-        if self.groups.starts.len() > GROUPS_MAX {
+        if self.has_more_groups(GROUPS_MAX) {
             let why = format!("this makes more than {GROUPS_MAX} rows; add a filter, or ask for less time");
             return Err(InsightError::Invalid("by", why));
         }
@@ -211,10 +276,16 @@ impl Scan {
     fn load(&mut self, file: &Reader<'_>) -> Result<Loaded, InsightError> {
         let (view, table) = (self.plan.view, self.table());
         let (once_by, numbers): (_, &[&str]) = match view {
-            View::Share => (Dimension::Category, &["own", "facings", "target"]),
-            View::Prices => (Dimension::Product, &["price", "agreed_price", "price_ok"]),
+            View::Share => (
+                Dimension::Category,
+                &["own", "facings", "target", "display_facings", "cooler_facings"],
+            ),
+            View::Prices => (
+                Dimension::Product,
+                &["price", "agreed_price", "price_ok", "offer"],
+            ),
             View::Execution => (Dimension::Product, &["answer"]),
-            _ => (Dimension::Product, &["own", "must_stock", "status"]),
+            _ => (Dimension::Product, &["own", "must_stock", "status", "in_doubt"]),
         };
         let figures = [
             "score",
@@ -222,6 +293,9 @@ impl Scan {
             "facings_planned",
             "displays_found",
             "displays_agreed",
+            "score_at_least",
+            "unanswered",
+            "spot_check",
         ];
         let figures = if view == View::Execution {
             &figures[..]
@@ -237,10 +311,13 @@ impl Scan {
                 figures,
             )?,
             rows: words.load(file, table, self.of_rows.dimensions().chain([once_by]), numbers)?,
-            categories: match view {
-                View::Share => {
-                    words.load(file, Table::Shares, [once_by].into_iter(), &["category_facings"])?
-                }
+            sections: match view {
+                View::Share => words.load(
+                    file,
+                    Table::Shares,
+                    [once_by, Dimension::Scene].into_iter(),
+                    &["category_facings", "uncertain"],
+                )?,
                 _ => Rows::default(),
             },
         })
@@ -250,101 +327,6 @@ impl Scan {
     #[inline]
     fn group(&mut self, visit: Option<Key>, rows: &Rows, row: usize) -> Option<usize> {
         Some(self.groups.start(self.of_rows.key(visit?, rows, row)?))
-    }
-
-    fn add_stock(&mut self, visit: Visit<'_>) {
-        let (view, rows) = (self.plan.view, &visit.file.rows);
-        let [own, must_stock, status] = rows.numbers();
-        for row in visit.rows {
-            let must_stock = must_stock(row) == 1;
-            // Nobody looks for other makers' products, so they are never absent.
-            if own(row) == 0 && !must_stock {
-                continue;
-            }
-            let status = status(row);
-            let is_checked = status != NOT_CHECKED;
-            let is_latest = is_checked && visit.counted.is_first(rows.code(Dimension::Product, row));
-            let counts = match view {
-                View::Distribution => is_latest,
-                View::Gaps => must_stock && is_latest,
-                View::Repeated => must_stock && is_checked,
-                _ => must_stock,
-            };
-            let Some(at) = counts.then(|| self.group(visit.key, rows, row)).flatten() else {
-                continue;
-            };
-            let (is_present, is_missing) = (status == PRESENT, status == MISSING);
-            match view {
-                View::Distribution => {
-                    self.groups.add(at, is_present, true);
-                    self.groups.add(at + 1, is_present && must_stock, must_stock);
-                }
-                View::Availability => {
-                    self.groups.add(at, is_present && is_latest, is_latest);
-                    self.groups.add(at + 1, is_missing && is_latest, is_latest);
-                    self.groups.add(at + 2, is_checked, true);
-                }
-                _ => self.groups.add(at, is_missing, true),
-            }
-        }
-    }
-
-    fn add_prices(&mut self, visit: Visit<'_>) {
-        let rows = &visit.file.rows;
-        let [price, agreed, is_ok] = rows.numbers();
-        for row in visit.rows {
-            if price(row) > 0
-                && visit.counted.is_first(rows.code(Dimension::Product, row))
-                && let Some(at) = self.group(visit.key, rows, row)
-            {
-                self.prices
-                    .add(at, u32::try_from(price(row) - 1).unwrap_or(u32::MAX), 1);
-                self.groups.add(at + 3, is_ok(row), agreed(row) > 0);
-            }
-        }
-    }
-
-    fn add_shares(&mut self, visit: Visit<'_>) {
-        let Loaded { rows, categories, .. } = visit.file;
-        let ([own, facings, target], [all]) = (rows.numbers(), categories.numbers());
-        for first in visit.shares {
-            let category = categories.code(Dimension::Category, first);
-            let is_latest = visit.counted.is_first(category);
-            let is_other = |(by, code): &(Dimension, u32)| *by == Dimension::Category && *code != category;
-            let Some(mut key) = visit
-                .key
-                .filter(|_| is_latest && !self.of_rows.filters.iter().any(is_other))
-            else {
-                continue;
-            };
-            if let Some(at) = self.plan.by.iter().position(|by| *by == Dimension::Category) {
-                key.codes[at] = category;
-            }
-            // A shelf without the brand belongs to the denominator too.
-            let all = all(first);
-            *self.facings.entry(key).or_default() += all;
-            // For others' brands, and for ours.
-            let mut has_target = [false; 2];
-            for row in visit
-                .rows
-                .clone()
-                .filter(|row| rows.code(Dimension::Category, *row) == category)
-            {
-                let Some(at) = self.group(Some(key), rows, row) else {
-                    continue;
-                };
-                let (facings, has_target) = (facings(row), &mut has_target[usize::from(own(row) == 1)]);
-                self.groups.add(at, facings, false);
-                if let Some(target) = target(row).checked_sub(1) {
-                    self.groups
-                        .add(at + 1, facings * u64::from(WHOLE) >= target * all, true);
-                    // The targets of several brands on one shelf add up.
-                    self.groups
-                        .add(at + 2, target * all, if *has_target { 0 } else { all });
-                    *has_target = self.level == Level::Shelves;
-                }
-            }
-        }
     }
 
     /// The key under which [`Scan::facings`] has the denominator of a group.
@@ -357,36 +339,18 @@ impl Scan {
         key
     }
 
-    fn add_execution(&mut self, visit: Visit<'_>) {
-        let [score, as_planned, planned, found, agreed] =
-            visit.file.visits.numbers().map(|of| of(visit.index));
-        let [answer] = visit.file.rows.numbers();
-        let sums = [
-            [score.saturating_sub(1), score.min(1)],
-            [as_planned, planned],
-            [found, agreed],
-        ];
-        for (figure, [count, of]) in sums.into_iter().enumerate() {
-            if of > 0
-                && self.level == Level::Visits
-                && visit.counted.is_first(figure as u32)
-                && let Some(key) = visit.key
-            {
-                let at = self.groups.start(key);
-                self.groups.add(at + figure, count, of);
-            }
-        }
-        for row in visit.rows {
-            if let Some(at) = self.group(visit.key, &visit.file.rows, row) {
-                for (figure, verdict) in (sums.len()..).zip(VERDICTS) {
-                    self.groups.add(at + figure, answer(row) == verdict, true);
-                }
-            }
-        }
-    }
-
     pub(crate) fn end_period(&mut self) {
-        self.counted.clear();
-        self.prices.settle(&mut self.groups);
+        self.add_fallbacks();
+        let marks = std::mem::take(&mut self.marks);
+        if self
+            .period
+            .is_some_and(|(_, pass)| pass != Pass::All || self.other_marks.is_none())
+        {
+            self.other_marks = Some(marks);
+        }
+        // The sums of a comparison hold the prices of both its periods.
+        if self.period.is_none_or(|(_, pass)| pass != Pass::Before) {
+            self.prices.settle(&mut self.groups);
+        }
     }
 }

@@ -7,16 +7,17 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::InsightError;
+use crate::counted::Pass;
 use crate::file::{pack, unpack};
 use crate::groups::{Codes, Key, Sum};
 use crate::lists::Span;
 use crate::prices::{COUNTS_MAX, Count};
-use crate::query::Dimension::{Brand, Category, Chain, Channel, Currency, Own, Product, Region, Task};
+use crate::query::Dimension::{Brand, Category, Chain, Channel, Currency, Own, Product, Region, Scene, Task};
 use crate::query::{Dimension, Level, Plan, View};
 use crate::scan::Scan;
 
 /// Raise it when the same facts give other sums. A new figure or cut needs no new version.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// Most groups in one file of sums.
 const GROUPS_MAX: usize = 200_000;
 
@@ -36,9 +37,12 @@ pub(crate) const CUTS: &[Cut] = &[
         &[Region, Chain, Channel, Own, Category, Brand],
     ),
     Cut(View::Availability, &[Region, Own, Category, Brand, Product]),
-    Cut(View::Share, &[Region, Chain, Channel, Own, Category]),
-    Cut(View::Share, &[Region, Chain, Channel, Own, Category, Brand]),
-    Cut(View::Share, &[Region, Own, Category, Brand, Product]),
+    Cut(View::Share, &[Scene, Region, Chain, Channel, Own, Category]),
+    Cut(
+        View::Share,
+        &[Scene, Region, Chain, Channel, Own, Category, Brand],
+    ),
+    Cut(View::Share, &[Scene, Region, Own, Category, Brand, Product]),
     // Each group has a count for each of its prices, so these have fewer dimensions.
     Cut(View::Prices, &[Currency, Own, Category, Brand, Product]),
     Cut(View::Prices, &[Currency, Region, Chain, Channel, Own]),
@@ -75,6 +79,7 @@ impl Cut {
             sort: None,
             limit: 0,
             offset: 0,
+            compares: false,
         })
     }
 }
@@ -87,9 +92,9 @@ struct Sums {
     /// By dimension and code, the value and its name.
     words: Vec<Vec<(String, Option<String>)>>,
     /// In the order of their sums.
-    groups: Vec<Codes>,
+    groups: Vec<(Pass, Codes)>,
     sums: Vec<Sum>,
-    facings: Vec<(Codes, u64)>,
+    facings: Vec<((Pass, Codes), u64)>,
     prices: Vec<Count>,
 }
 
@@ -101,7 +106,7 @@ fn seal(span: &Span, block: &[u8]) -> [u8; 16] {
 impl Scan {
     /// True if [`Scan::into_sums`] will give nothing, so that further days are in vain.
     pub fn is_too_large_to_store(&self) -> bool {
-        self.groups.starts.len() > GROUPS_MAX || self.prices.len() > COUNTS_MAX
+        self.has_more_groups(GROUPS_MAX) || self.prices.len() > COUNTS_MAX
     }
 
     /// Ends one of [`Span::scans`], and makes its file; `None` if that would be too large.
@@ -112,16 +117,21 @@ impl Scan {
         let Some(cut) = cut.filter(|_| !self.is_too_large_to_store()) else {
             return Ok(None);
         };
+        self.add_fallbacks();
         let words = self.plan.by.iter().map(|by| {
             let dictionary = &self.dictionaries.0[*by as usize];
             let names = (0..).map(|code| dictionary.names.get(&code).cloned());
             dictionary.words.iter().cloned().zip(names).collect()
         });
-        let mut groups = vec![Codes::default(); self.groups.starts.len()];
+        let mut groups = vec![(Pass::All, Codes::default()); self.groups.starts.len()];
         for (key, at) in &self.groups.starts {
-            groups[at / self.groups.width] = key.codes;
+            groups[at / self.groups.width] = (key.pass, key.codes);
         }
-        let mut facings = Vec::from_iter(self.facings.iter().map(|(key, all)| (key.codes, *all)));
+        let mut facings = Vec::from_iter(
+            self.facings
+                .iter()
+                .map(|(key, all)| ((key.pass, key.codes), *all)),
+        );
         facings.sort_unstable();
         let block = pack(&Sums {
             cut,
@@ -144,9 +154,15 @@ impl Scan {
         let Some(stored) = stored.filter(|stored| CUTS[stored.cut].answers(self)) else {
             return Ok(false);
         };
-        let (period, width) = (self.go_to(span.first), self.groups.width);
+        let pass = if span.is_comparison() {
+            Pass::After
+        } else {
+            Pass::All
+        };
+        let (period, width) = (self.go_to(span.first, pass), self.groups.width);
+        let before = self.plan.before(period);
         let translations = self.translations(CUTS[stored.cut].1, stored.words);
-        let key = |from: Codes, is_shelf: bool| {
+        let key = |(pass, from): (Pass, Codes), is_shelf: bool| {
             let mut codes = Codes::default();
             for one in translations
                 .iter()
@@ -157,7 +173,8 @@ impl Scan {
                     codes[to] = code;
                 }
             }
-            Some(Key { period, codes })
+            let period = if pass == Pass::Before { before? } else { period };
+            Some(Key { period, pass, codes })
         };
         let starts = stored
             .groups

@@ -1,12 +1,16 @@
 //! The tables of facts and their columns. Files name their columns, so a column can be added: older files read as if
 //! it were empty.
 
+use rebound_shelf::visit::SceneKind;
+
 /// What a column holds. In a file each cell is a whole number, and 0 is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// An index into the file's words.
     Text,
     Count,
+    /// A count that may be unknown: one more than the count.
+    MaybeCount,
     Flag,
     /// A number that may be unknown: one more than the number times this scale.
     Scaled(u32),
@@ -33,6 +37,15 @@ pub(crate) const MISSING: u64 = 2;
 pub(crate) const NOT_CHECKED: u64 = 3;
 pub(crate) const VERDICTS: [u64; 3] = [5, 6, 7];
 
+/// What a cell of text means. Files from before scenes have only main shelves.
+pub(crate) fn meaning<'a>(column: &str, word: &'a str) -> &'a str {
+    if word.is_empty() && column == "scene" {
+        SceneKind::Main.name()
+    } else {
+        word
+    }
+}
+
 /// A table of facts. Each row belongs to a visit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Table {
@@ -40,7 +53,7 @@ pub enum Table {
     Visits,
     /// Each product that the visit saw or looked for.
     Products,
-    /// The facings of each brand in each category. The rows of a category are adjacent.
+    /// The facings of each brand in each category and scene. The rows of such a section are adjacent.
     Shares,
     /// The displays of each brand.
     Displays,
@@ -64,7 +77,7 @@ impl Table {
     }
 
     pub(crate) fn columns(self) -> &'static [(&'static str, Kind)] {
-        use Kind::{Count, Flag, Scaled, Text};
+        use Kind::{Count, Flag, MaybeCount, Scaled, Text};
         match self {
             Table::Visits => &[
                 ("visit", Text),
@@ -83,6 +96,13 @@ impl Table {
                 ("facings_planned", Count),
                 ("displays_found", Count),
                 ("displays_agreed", Count),
+                ("products_found", MaybeCount),
+                ("products_open", MaybeCount),
+                ("products_missing", MaybeCount),
+                ("products_due", MaybeCount),
+                ("unanswered", MaybeCount),
+                ("score_at_least", Scaled(WHOLE)),
+                ("spot_check", Flag),
             ],
             Table::Products => &[
                 ("product", Text),
@@ -97,6 +117,10 @@ impl Table {
                 ("agreed_price", Scaled(HUNDREDTHS)),
                 ("price_ok", Flag),
                 ("currency", Text),
+                ("offer", Flag),
+                ("in_doubt", Flag),
+                ("display_facings", Count),
+                ("cooler_facings", Count),
             ],
             Table::Shares => &[
                 ("category", Text),
@@ -106,6 +130,7 @@ impl Table {
                 ("category_facings", Count),
                 ("target", Scaled(WHOLE)),
                 ("uncertain", Flag),
+                ("scene", Text),
             ],
             Table::Displays => &[
                 ("brand", Text),
@@ -138,7 +163,7 @@ impl Cell<'_> {
         Cell::Number(number.into())
     }
 
-    /// A cell of [`Kind::Scaled`], from a number that is scaled already.
+    /// A cell of [`Kind::MaybeCount`], or one of [`Kind::Scaled`] from a number that is scaled already.
     pub fn scaled(number: Option<u32>) -> Self {
         Cell::Number(number.map_or(0, |number| u64::from(number) + 1))
     }

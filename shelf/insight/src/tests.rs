@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
+mod doubt;
 mod sums;
 
 const MONDAY: Date = date(2026, 11, 2);
@@ -40,9 +41,10 @@ fn file(reports: &[Value]) -> Vec<u8> {
 /// `days` has the newest first.
 fn ask(view: View, query: Value, days: &[(Date, Vec<Vec<u8>>)]) -> Answer {
     let mut scan = Scan::new(view, serde_json::from_value(query).unwrap(), days[0].0).unwrap();
-    let wanted = scan.days();
-    for (date, files) in days.iter().filter(|(date, _)| wanted.contains(date)) {
-        scan.add(*date, &Day::open(files).unwrap()).unwrap();
+    let listed = Days::from_iter(days.iter().map(|(date, _)| (*date, DayFiles::default())));
+    for (step, _) in scan.spans(&listed).iter().flat_map(Span::steps) {
+        let (_, files) = days.iter().find(|(date, _)| *date == step.date).unwrap();
+        scan.add(step, &Day::open(files).unwrap()).unwrap();
     }
     scan.finish(false)
 }
@@ -68,7 +70,7 @@ fn a_store_counts_once_by_its_latest_visit_that_checked() {
         (MONDAY, vec![file(&visits)]),
         (date(2026, 11, 1), vec![file(&[stock("f", "2", 0, "missing")])]),
     ];
-    let row = &ask(View::Availability, json!({}), &days).changes[0];
+    let row = &ask(View::Availability, json!({}), &days).rows[0];
     assert_eq!(
         (counts(row, "availability"), counts(row, "checked")),
         ((1, 2), (3, 5))
@@ -171,7 +173,7 @@ fn exports_keep_formulas_as_text() {
     let lines = String::from_utf8(export::csv_lines(MONDAY, &day, Table::Products).unwrap()).unwrap();
     assert_eq!(
         lines,
-        "2026-11-02,a,'@1,tea,'=1+1,Ours,Tea,true,true,present,1,,,false,\n"
+        "2026-11-02,a,'@1,tea,'=1+1,Ours,Tea,true,true,present,1,,,,,,false,0,0\n"
     );
     for table in Table::ALL {
         assert!(export::parquet(&day, table).unwrap().ends_with(b"PAR1"));
@@ -182,7 +184,7 @@ fn exports_keep_formulas_as_text() {
     assert!(
         String::from_utf8(csv)
             .unwrap()
-            .ends_with("2026-11-02,tea,'=1+1,1,1,1,,,1,1,1,,\n")
+            .ends_with("2026-11-02,tea,'=1+1,1,1,1,,,1,1,1,,,1,1,1,,,1,1,1,,,,,,,0,,0,\n")
     );
 }
 

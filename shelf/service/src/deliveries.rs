@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rebound_core::command::Sent;
 use rebound_core::reply::RequestError;
-use rebound_core::state::visits::REPORT;
+use rebound_core::state::visits::{DELETED, REPORT};
 use rebound_core::write::DocumentSent;
 use rebound_service::Service;
 use rebound_service::backend::{NodeError, SendError};
@@ -56,15 +56,16 @@ impl Deliveries {
         }
     }
 
-    /// Sends a report to both receivers, each at its own pace, and then records the outcome in the log. After a failover
-    /// the next leader starts over, so a receiver may get a revision twice, always with the same content.
+    /// Sends a report, or the news of a deletion, to both receivers, each at its own pace, and then records the outcome
+    /// in the log. After a failover the next leader starts over, so
+    /// a receiver may get a revision twice, always with the same content.
     pub async fn deliver(&self, environment: String, name: String, revision: u64) {
         let sent = if let Some(about) = name.strip_prefix(DAILY) {
             self.scheduler.daily.send(about, revision).await
-        } else if let Some(visit) = name.strip_prefix(REPORT) {
+        } else if name.starts_with(REPORT) || name.starts_with(DELETED) {
             let both = tokio::join!(
-                self.deliver_to(Receiver::Webhook, &environment, visit, revision),
-                self.deliver_to(Receiver::Bucket, &environment, visit, revision)
+                self.deliver_to(Receiver::Webhook, &environment, &name, revision),
+                self.deliver_to(Receiver::Bucket, &environment, &name, revision)
             );
             match both {
                 (Sent::Delivered, Sent::Delivered) => Sent::Delivered,
@@ -91,12 +92,13 @@ impl Deliveries {
     }
 
     /// Sends a report to one receiver until that has accepted it, or a day has passed.
-    async fn deliver_to(&self, to: Receiver, environment: &str, visit: &str, revision: u64) -> Sent {
+    async fn deliver_to(&self, to: Receiver, environment: &str, name: &str, revision: u64) -> Sent {
+        let (_, visit) = name.split_once('/').unwrap_or_default();
         let (lane, receiver) = (self.lanes.get(environment, to), to.as_str());
         let began = tokio::time::Instant::now();
         for pause in pauses(self.scheduler.host.random()) {
             let permit = lane.admit().await;
-            match self.attempt(to, environment, visit, revision).await {
+            match self.attempt(to, environment, name, visit, revision).await {
                 Ok(Attempt::Needless) => return Sent::Delivered,
                 Ok(Attempt::Accepted) => {
                     if lane.succeeded() {
@@ -134,6 +136,7 @@ impl Deliveries {
         &self,
         to: Receiver,
         environment: &str,
+        name: &str,
         visit: &str,
         revision: u64,
     ) -> Result<Attempt, NodeError> {
@@ -145,24 +148,34 @@ impl Deliveries {
                 webhook => webhook,
             },
         };
-        let name = format!("{REPORT}{visit}");
+
         let documents = &self.scheduler.documents;
-        let Some(found) = documents.open(environment, &name, revision).await? else {
+        let Some(found) = documents.open(environment, name, revision).await? else {
             return Ok(Attempt::Needless);
         };
-        let json = documents.intact(environment, &name, revision, unpack(&found.content));
+        let (kind, file, json) = if name.starts_with(DELETED) {
+            let json = serde_json::json!({"visit": visit, "day": found.document.note}).to_string();
+            ("deleted", "deleted".to_owned(), Ok(json.into_bytes()))
+        } else {
+            (
+                "report",
+                revision.to_string(),
+                documents.intact(environment, name, revision, unpack(&found.content)),
+            )
+        };
         let sent = match (json, webhook) {
             (Err(why), _) => Err(SendError::from(why.to_string())),
             (Ok(json), None) => {
-                let path = format!("reports/{environment}/{visit}/{revision}.json");
+                let path = format!("reports/{environment}/{visit}/{file}.json");
                 self.scheduler.receivers.copy(&path, &json).await
             }
             (Ok(json), Some(webhook)) => {
                 let message = Message {
-                    kind: "report",
+                    kind,
                     environment,
                     visit,
-                    revision,
+                    // Receivers drop a revision that they have had.
+                    revision: if name.starts_with(DELETED) { 0 } else { revision },
                     report: Some(&json),
                 };
                 self.scheduler

@@ -10,6 +10,7 @@ use jiff::civil::Date;
 use rebound_core::command::Finish;
 use rebound_core::query::{FactEnvironments, NewReports};
 use rebound_core::reply::RequestError;
+use rebound_core::state::visits::{DELETED, parse_date};
 use rebound_core::types::{EntryId, Time};
 use rebound_insight::{DayFiles, Days, File, InsightError, Stored};
 use rebound_service::backend::{Digest, FileError, FileStore, Name, NodeError, Receivers};
@@ -51,6 +52,10 @@ pub struct Facts {
 pub(crate) struct Backlog {
     /// The id of each one's document and of its visit, the oldest first.
     pub reports: Vec<(EntryId, String)>,
+    /// The ids of the visits that were deleted since, by their dates.
+    pub deleted: BTreeMap<Date, Vec<String>>,
+    /// The last entry with one of these reports or deletions; 0: there is none.
+    pub last: EntryId,
     /// No report up to this entry is lacking in the list.
     pub covers: EntryId,
 }
@@ -182,6 +187,8 @@ impl Facts {
         let (_, since) = self.documents.json::<EntryId>(environment, PROGRESS, 0).await?;
         let mut backlog = Backlog {
             reports: Vec::new(),
+            deleted: BTreeMap::new(),
+            last: 0,
             covers: EntryId::MAX,
         };
         // A visit that gets another report meanwhile is on two pages.
@@ -198,6 +205,18 @@ impl Facts {
             .reports
             .extend(newest.into_iter().map(|(visit, id)| (id, visit)));
         backlog.reports.sort_unstable();
+        backlog.last = backlog.reports.last().map_or(0, |(id, _)| *id);
+        // This read comes second, so that it has each deletion up to `covers`.
+        for (name, _, trace) in self.documents.list(environment, DELETED).await? {
+            if let Some(date) = parse_date(&trace.note).filter(|_| trace.id > since) {
+                backlog
+                    .deleted
+                    .entry(date)
+                    .or_default()
+                    .push(name[DELETED.len()..].to_owned());
+                backlog.last = backlog.last.max(trace.id);
+            }
+        }
         Ok(backlog)
     }
 
@@ -205,7 +224,9 @@ impl Facts {
     pub async fn used(&self, environment: &str) -> Result<[Vec<Digest>; 2], NodeError> {
         let days = self.days(environment).await?;
         let files = days.values().flat_map(DayFiles::all);
-        let sums = days.values().flat_map(|day| day.sums.values());
+        let sums = days
+            .values()
+            .flat_map(|day| day.sums.values().chain(day.comparisons.values()));
         let sums = sums.flat_map(|sums| sums.files.iter().flatten());
         Ok([
             files.filter_map(|file| file.digest.parse().ok()).collect(),

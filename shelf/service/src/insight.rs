@@ -1,11 +1,12 @@
 //! The calls of head office: views of all finished visits. `rebound-insight` computes them. The module `facts` knows
 //! where their rows are, and keeps them up to date.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rebound_insight::invent::Market;
-use rebound_insight::{Query, Scan, View};
+use rebound_insight::{Day, Query, Scan, View};
 use rebound_proto::v1;
 use rebound_service::authz::{ADMIN, OPERATE, READ};
 use rebound_service::documents::unless_damaged;
@@ -14,17 +15,22 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::facts::{Facts, refusal};
 use crate::service::ShelfService;
+use crate::shelf::{date, search, store_page, stores_matching};
 
 /// How long a view waits for its turn.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(45);
 /// Longest answer, in bytes. It must fit into one message.
 const ANSWER_BYTES_MAX: usize = 7 * 1024 * 1024;
 
+/// Most days in which stores without a visit are looked for.
+const UNVISITED_DAYS_MAX: i32 = 366;
+
 calls! {
     /// The calls of head office.
     Insight(ShelfService);
     "Insight/View", READ => view(v1::InsightViewRequest) -> v1::InsightViewReply;
     "Insight/Days", READ => days(v1::InsightDaysRequest) -> v1::InsightDaysReply;
+    "Insight/Unvisited", READ => unvisited(v1::UnvisitedRequest) -> v1::UnvisitedReply;
     "Insight/Rebuild", OPERATE => rebuild(v1::RebuildInsightRequest) -> v1::RebuildInsightReply;
     "Insight/Invent", ADMIN => invent(v1::InventVisitsRequest) -> v1::InventVisitsReply;
 }
@@ -56,7 +62,7 @@ async fn view(
     let tomorrow = today.tomorrow().unwrap_or(today);
     let newest = days
         .range(..=tomorrow)
-        .next_back()
+        .rfind(|(_, day)| day.all().iter().any(|file| file.visits > 0))
         .map_or(today, |(date, _)| *date);
     let scan = Scan::new(view, query, newest).map_err(refusal)?;
     days.retain(|date, _| scan.days().contains(date));
@@ -81,6 +87,44 @@ async fn view(
     Ok(v1::InsightViewReply { json: json.into() })
 }
 
+async fn unvisited(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::UnvisitedRequest,
+) -> Result<v1::UnvisitedReply, ApiError> {
+    let (facts, environment) = (&service.facts, call.environment());
+    let today = facts.today().await?;
+    let to = date("to", &request.to)?.unwrap_or(today);
+    let from = date("from", &request.from)?.unwrap_or(to.first_of_month());
+    if !(0..UNVISITED_DAYS_MAX).contains(&(to - from).get_days()) {
+        return Err(ApiError::invalid(
+            "from",
+            format!("the range must have 1 to {UNVISITED_DAYS_MAX} days"),
+        ));
+    }
+    let (_turn, mut visited) = (turn(facts).await?, BTreeSet::new());
+    for (date, day) in facts.days(environment).await?.range(from..=to) {
+        let files = facts.fetch(environment, *date, &day.files).await?;
+        visited.extend(facts.compute(move || Day::open(&files)?.stores()).await?);
+    }
+    search(
+        service,
+        call,
+        request.stores.unwrap_or_default(),
+        move |catalogue, request| {
+            let mut stores = Vec::from_iter(stores_matching(catalogue, request));
+            let of = stores.len() as u32;
+            stores.retain(|one| !visited.contains(&one.store));
+            v1::UnvisitedReply {
+                of,
+                unvisited: stores.len() as u32,
+                page: Some(store_page(stores.into_iter(), request)),
+            }
+        },
+    )
+    .await
+}
+
 async fn days(
     service: &ShelfService,
     call: &CallContext,
@@ -89,7 +133,8 @@ async fn days(
     let (facts, environment) = (&service.facts, call.environment());
     facts.today().await?;
     // In this order, the days have every report that is not counted as waiting.
-    let waiting = facts.backlog(environment).await?.reports.len() as u64;
+    let backlog = facts.backlog(environment).await?;
+    let waiting = (backlog.reports.len() + backlog.deleted.values().flatten().count()) as u64;
     let days = facts
         .days(environment)
         .await?
@@ -145,7 +190,11 @@ async fn invent(
         Arc::new(Market::new(request.stores, request.months, facts.today().await?).map_err(refusal)?);
     let _writing = facts.writing.lock().await;
     let mut days = facts.days(environment).await?;
-    if request.stores > 0 && days.values().any(|day| !day.files.is_empty()) {
+    if request.stores > 0
+        && days
+            .values()
+            .any(|day| day.files.iter().any(|file| file.visits > 0))
+    {
         let why = "this environment has real visits; invent visits in another one";
         return Err(ApiError::invalid("environment", why));
     }

@@ -1,19 +1,18 @@
 //! Computes the report of a visit, and writes it as the next revision of the visit's document. Start with
 //! [`Reports::current`]; [`next_step`] decides what it does.
 
-use std::collections::BTreeMap;
-
 use rebound_core::command::Finish;
 use rebound_core::limits::REPORT_LASTS;
 use rebound_core::query::{GetVisit, GetVisitBefore, JobView, VisitView};
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::{
-    REPLACES_LABEL, REPORT, Summary, VisitCommand, VisitRef, VisitState, label,
+    REPLACES_LABEL, REPORT, SCENE_LABEL, Summary, VisitCommand, VisitRef, VisitState, label,
 };
+use rebound_core::version::SUPERVISION;
 use rebound_service::backend::NodeError;
 use rebound_service::documents::{DocumentStore, LEVEL, unless_damaged};
 use rebound_shelf::report::{Basis, Report};
-use rebound_shelf::visit::{Answer, Visit};
+use rebound_shelf::visit::{Answer, SceneKind, Visit};
 use serde::{Deserialize, Serialize};
 
 use crate::answers::all_answers;
@@ -24,10 +23,12 @@ use crate::results::{photos_of, with_outcome};
 use crate::revisions::{Made, Revisions};
 use crate::threads::Threads;
 
+mod findings;
 mod photos;
 mod shared;
 mod step;
 
+pub use findings::Findings;
 use step::{Situation, Step, Then, next_step};
 
 /// A score of 1 in a visit's record.
@@ -41,6 +42,7 @@ struct MadeFrom {
     catalogue: u64,
     /// The sum of the revisions of both lists of answers. Only older servers read it.
     answers: u64,
+    findings: Option<Findings>,
 }
 
 /// Makes and stores reports.
@@ -90,6 +92,16 @@ impl Reports {
             .await
     }
 
+    /// What the current report of a visit says.
+    pub async fn findings(&self, environment: &str, id: &str) -> Result<Findings, NodeError> {
+        let visit = VisitRef::Id(id.to_owned());
+        let view = self.documents.read(environment, GetVisit { visit }).await?;
+        let made = self.current(environment, &view, false).await?;
+        let (revisions, environment) = (self.revisions.clone(), environment.to_owned());
+        let parse = move || revisions.parse(&environment, &view.row.id, &made);
+        Ok(Findings::of(&self.threads.in_turn(parse).await??))
+    }
+
     /// Does the work of [`Self::current`].
     async fn update(&self, environment: &str, view: &VisitView, refresh: bool) -> Result<Made, NodeError> {
         let (id, newest) = (&view.row.id, view.row.report);
@@ -98,6 +110,12 @@ impl Reports {
             let stored = self.revisions.report(environment, id, newest).await?;
             situation.lacks_results = !has_results(view, &stored);
             situation.was_closed = stored.is_partial() && view.row.state == VisitState::Complete;
+            // A visit without a store also gets one from its next job, or from its summary.
+            let (from, to) = (&stored.store.store, &view.row.record.store);
+            situation.was_moved = view.cluster_version >= SUPERVISION
+                && from != to
+                && !to.is_empty()
+                && !(from.is_empty() && situation.has_photos);
         }
         let (catalogue, then) = match next_step(&situation) {
             Step::Keep => return self.revisions.get(environment, id, newest).await,
@@ -120,6 +138,10 @@ impl Reports {
             stored.note_answers(&answers);
             if situation.has_photos {
                 stored.note_late_photos();
+            }
+            if situation.was_moved {
+                let index = self.catalogues.index(environment, view.catalogue()).await?;
+                stored.move_to(&view.row.record.store, index.catalogue());
             }
             stored
         };
@@ -146,8 +168,18 @@ impl Reports {
         let (photos, taught, last) = tokio::join!(
             photos_of(&self.documents, environment, &view.jobs),
             self.pictures.taught_before(environment, view),
-            self.last_range(environment, view)
+            self.last_report(environment, view)
         );
+        // The last report and learnt pictures only weigh doubts, and their damage has an alarm.
+        let last = unless_damaged(last)?;
+        let scene = |job: &JobView| Some((job.id.0, SceneKind::named(label(&job.job.labels, SCENE_LABEL)?)?));
+        // An older leader would take the facts of several scenes for one.
+        let scenes = view
+            .jobs
+            .iter()
+            .filter_map(scene)
+            .filter(|_| view.cluster_version >= SUPERVISION)
+            .collect();
         let mut visit = Visit {
             id: view.row.id.clone(),
             name: record.name.clone(),
@@ -159,9 +191,11 @@ impl Reports {
             partial: state == VisitState::Partial || record.archived,
             replacements: view.jobs.iter().filter_map(replacement).collect(),
             reported: view.reported.clone(),
-            // Both only weigh doubts, and their damage has an alarm.
+
             taught: unless_damaged(taught)?,
-            last: unless_damaged(last)?,
+            last: last.as_ref().map(Report::range).unwrap_or_default(),
+            known_sections: last.map(|last| last.known_sections()).unwrap_or_default(),
+            scenes,
             answers,
         };
         let (photos, ids) = (photos?, photos::PhotoIds::of(&view.jobs));
@@ -178,20 +212,20 @@ impl Reports {
         Ok(self.threads.in_turn(compute).await?)
     }
 
-    /// What the store had and lacked at the visit before this one.
-    async fn last_range(
+    /// The report of the store's visit before this one.
+    async fn last_report(
         &self,
         environment: &str,
         VisitView { row, .. }: &VisitView,
-    ) -> Result<BTreeMap<String, bool>, NodeError> {
+    ) -> Result<Option<Report>, NodeError> {
         let before = GetVisitBefore {
             id: row.id.clone(),
             store: row.record.store.clone(),
             date: row.record.date,
         };
         match self.documents.read(environment, before).await? {
-            Some(last) => Ok(self.revisions.report(environment, &last, 0).await?.range()),
-            None => Ok(BTreeMap::new()),
+            Some(last) => self.revisions.report(environment, &last, 0).await.map(Some),
+            None => Ok(None),
         }
     }
 
@@ -211,10 +245,15 @@ impl Reports {
             Ok::<_, NodeError>((report, made, content))
         };
         let (mut report, made, content) = self.threads.in_turn(pack).await??;
-        let catalogue = report.catalogue;
+        let (catalogue, findings) = (report.catalogue, Some(Findings::of(&report)));
         let finish = Finish {
             basis: view.covers,
-            note: serde_json::to_string(&MadeFrom { catalogue, answers }).unwrap_or_default(),
+            note: serde_json::to_string(&MadeFrom {
+                catalogue,
+                answers,
+                findings,
+            })
+            .unwrap_or_default(),
             lasts: REPORT_LASTS,
             send: self.deliveries.has_receiver(environment).await?,
         };

@@ -25,6 +25,7 @@ use crate::service::ShelfService;
 mod answers;
 mod packs;
 mod search;
+mod supervision;
 mod unknown_packs;
 mod visits;
 mod webhooks;
@@ -32,9 +33,11 @@ mod webhooks;
 use answers::answer;
 use packs::{name_pack, name_packs, pack_groups};
 use search::{products, stores};
+pub(crate) use search::{search, store_page, stores_matching};
+use supervision::{delete_visit, move_visit};
 use unknown_packs::unknown_packs;
 use visits::{add_photos, close_visit, get_visit, open_visit, reference, visits, watch_visit};
-pub(crate) use visits::{check_photos_of_rep, job_of_visit};
+pub(crate) use visits::{check_photos_of_rep, check_scene, date, job_of_visit};
 use webhooks::{set_webhook, test_webhook, webhook};
 
 calls! {
@@ -46,6 +49,8 @@ calls! {
     "Shelf/OpenVisit", VISIT => open_visit(v1::OpenVisitRequest) -> v1::VisitReply;
     "Shelf/AddPhotos", VISIT => add_photos(v1::AddPhotosRequest) -> v1::OpenReply;
     "Shelf/CloseVisit", VISIT => close_visit(v1::CloseVisitRequest) -> v1::VisitReply;
+    "Shelf/MoveVisit", OPERATE => move_visit(v1::MoveVisitRequest) -> v1::VisitReply;
+    "Shelf/DeleteVisit", OPERATE => delete_visit(v1::DeleteVisitRequest) -> v1::DeleteVisitReply;
     "Shelf/GetVisit", READ_REPORT => get_visit(v1::GetVisitRequest) -> v1::VisitReply;
     "Shelf/Visits", READ_VISIT => visits(v1::VisitsRequest) -> v1::VisitsReply;
     "Shelf/Report", READ_REPORT => report(v1::ReportRequest) -> v1::ReportReply;

@@ -48,6 +48,7 @@ fn each_role_has_its_calls() {
         "Files/Missing",
         "Insight/Days",
         "Insight/View",
+        "Insight/Unvisited",
         "Shelf/Pictures",
         "Shelf/Products",
         "Shelf/ReportFeed",
@@ -58,6 +59,8 @@ fn each_role_has_its_calls() {
     ];
     let submitters = ["Files/Put"];
     let operators = [
+        "Shelf/MoveVisit",
+        "Shelf/DeleteVisit",
         "Shelf/NamePack",
         "Shelf/NamePacks",
         "Shelf/PrepareImport",

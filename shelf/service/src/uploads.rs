@@ -21,7 +21,7 @@ use rebound_service::jobs::open_job;
 use rebound_service::{ApiError, CallContext, ErrorCode, calls};
 
 use crate::service::ShelfService;
-use crate::shelf::{check_photos_of_rep, job_of_visit};
+use crate::shelf::{check_photos_of_rep, check_scene, job_of_visit};
 
 mod receive;
 mod states;
@@ -53,6 +53,7 @@ async fn check(
         .visit(call, request.timeout_us, VisitRef::Id(request.visit))
         .await?;
     check_length(request.bytes)?;
+    check_scene(&view, &request.scene)?;
     let query = CheckPhoto {
         visit: view.row.id,
         photo: request.photo,
@@ -96,7 +97,7 @@ async fn add(
         fingerprint,
         file: name.as_ref().and_then(Name::uploaded),
     };
-    let added = add_once(service, call, timeout_us, &view, photo, url).await;
+    let added = add_once(service, call, timeout_us, &view, photo, url, request.scene).await;
     // Another file has this photo's id for good. After other errors, an earlier try with this file may still succeed.
     let is_spare = match &added {
         Ok(repeated) => *repeated,
@@ -119,6 +120,7 @@ async fn add_once(
     view: &VisitView,
     photo: NewPhoto,
     url: Option<String>,
+    scene: String,
 ) -> Result<bool, ApiError> {
     let query = CheckPhoto {
         visit: view.row.id.clone(),
@@ -134,6 +136,11 @@ async fn add_once(
     let send_again = || ApiError::unavailable("the photo was not stored safely in time; send it again");
     let mut request = v1::AddPhotosRequest {
         replaces: photo.replaces.clone(),
+        scene: if scene.is_empty() {
+            states::scene(view, &photo.replaces)
+        } else {
+            scene
+        },
         ..Default::default()
     };
     match (url, photo.file) {

@@ -42,6 +42,7 @@ pub fn files(catalogue: &Catalogue) -> Vec<File> {
             .into_iter()
             .cloned()
             .chain([list(&one.planograms)])
+            .chain([&one.rep, &one.address, &one.city].map(String::clone))
             .collect()
     });
     let must_stock = catalogue.must_stock.iter().map(|one| {
@@ -104,7 +105,18 @@ pub fn files(catalogue: &Catalogue) -> Vec<File> {
         ),
         file(
             "stores.csv",
-            &[Store, Name, Chain, Channel, SalesRegion, StoreGroup, Planogram],
+            &[
+                Store,
+                Name,
+                Chain,
+                Channel,
+                SalesRegion,
+                StoreGroup,
+                Planogram,
+                Rep,
+                Address,
+                City,
+            ],
             stores,
         ),
         file(

@@ -204,7 +204,7 @@ impl Heading {
         let describes = |plan: &Plan| {
             self.meanings(plan)
                 .iter()
-                .any(|(_, field)| !SCOPE_FIELDS.contains(field))
+                .any(|(_, field)| !SCOPE_FIELDS.contains(field) && *field != Field::Rep)
         };
         !self.named.is_empty() && self.named.iter().all(Option::is_none)
             || has_name(HARMLESS, &self.name)

@@ -183,6 +183,9 @@ impl Entry for Store {
         fill(&mut self.channel, &other.channel);
         fill(&mut self.sales_region, &other.sales_region);
         fill(&mut self.store_group, &other.store_group);
+        fill(&mut self.rep, &other.rep);
+        fill(&mut self.address, &other.address);
+        fill(&mut self.city, &other.city);
     }
 }
 

@@ -322,6 +322,9 @@ fn store(cells: &Cells<'_>) -> Result<Store, FileError> {
         channel: cells.text(Field::Channel)?,
         sales_region: cells.text(Field::SalesRegion)?,
         store_group: cells.text(Field::StoreGroup)?,
+        rep: cells.text(Field::Rep)?,
+        address: cells.text(Field::Address)?,
+        city: cells.text(Field::City)?,
         planograms: Vec::new(),
     })
 }

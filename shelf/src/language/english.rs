@@ -114,9 +114,15 @@ pub static TEXTS: Texts = Texts {
     displays_twice: "Some photos may show the same display, which is counted twice then.",
     shares_uncertain: "Shares are uncertain: some photos may show the same facings, or many packs have no sure brand.",
     in_doubt: "in doubt",
+    stock_words: ["found", "missing", "open", "of"],
+    at_least: "at least",
+    offer: "offer",
+    not_main_shelf: "These photos show less than half of a shelf that an earlier visit saw, so they do not replace it. If it is the whole shelf, add a photo as “main shelf”.",
+    checked_as: |store| {
+        format!("This visit was moved. It was checked by the rules of its first store ({store}).")
+    },
 
     availability: "On the shelf",
-    out_of_stock: "Out of stock",
     price_compliance: "Right prices",
     prices_read: "Prices read",
     planogram_compliance: "In the right place",

@@ -132,9 +132,15 @@ pub static TEXTS: Texts = Texts {
     displays_twice: "Manche Fotos zeigen vielleicht dasselbe Display. Dann ist es doppelt gezählt.",
     shares_uncertain: "Die Anteile sind unsicher: Manche Fotos zeigen vielleicht dieselben Facings, oder bei vielen Packungen ist die Marke fraglich.",
     in_doubt: "fraglich",
+    stock_words: ["gefunden", "fehlend", "offen", "von"],
+    at_least: "mindestens",
+    offer: "Angebot",
+    not_main_shelf: "Diese Fotos zeigen weniger als die Hälfte eines Regals, das ein früherer Besuch sah, und ersetzen es deshalb nicht. Ist es das ganze Regal, bitte ein Foto als „Stammregal“ hinzufügen.",
+    checked_as: |store| {
+        format!("Dieser Besuch wurde verschoben. Geprüft wurden die Vorgaben seines ersten Markts ({store}).")
+    },
 
     availability: "Im Regal",
-    out_of_stock: "Nicht vorrätig",
     price_compliance: "Richtige Preise",
     prices_read: "Gelesene Preise",
     planogram_compliance: "Am richtigen Platz",

@@ -12,32 +12,37 @@ impl Page<'_> {
     pub fn figures(&self) -> Markup {
         let (figures, texts) = (&self.report.figures, self.texts);
         let ratios = [
-            (texts.availability, figures.availability),
-            (texts.out_of_stock, figures.out_of_stock),
             (texts.price_compliance, figures.price_compliance),
             (texts.prices_read, figures.prices_read),
             (texts.planogram_compliance, figures.planogram_compliance),
             (texts.share_targets, figures.share_targets),
             (texts.displays, figures.displays),
         ];
+        let stock = self.report.stock();
+        let bounded = |label: &str, details: &str, share| {
+            let bound = if stock.open() > 0 { texts.at_least } else { "" };
+            row(
+                &html! { (label) },
+                details,
+                format!("{bound} {}", texts.percent(share)).trim_start(),
+                share,
+                None,
+            )
+        };
         let rows = html! {
+            @if stock.total > 0 {
+                (bounded(texts.availability, &texts.stock(stock), f64::from(stock.present) / f64::from(stock.total)))
+            }
             @for (label, ratio) in ratios {
                 @if let Some(ratio) = ratio { (self.ratio(&html! { (label) }, ratio)) }
             }
-            @if let Some(score) = figures.perfect_store {
-                (self.row(&html! { (texts.perfect_store) }, "", score, None))
+            @if let Some(score) = self.report.score_at_least() {
+                (bounded(texts.perfect_store, "", score))
             }
         };
         let is_doubtful = self.report.displays.iter().any(DisplayCheck::is_doubtful);
-        let open = self
-            .report
-            .questions
-            .iter()
-            .filter(|one| one.answer.is_none())
-            .count();
         let content = html! {
             (list(&rows))
-            @if open > 0 && figures.availability.is_some() { p { ((self.labels.without_questions)(open)) } }
             @if is_doubtful { p { (texts.displays_twice) } }
         };
         section(texts.figures, &content)
@@ -77,8 +82,14 @@ impl Page<'_> {
         details
             .extend((share.doubtful > 0).then(|| format!(" · {} {}", share.doubtful, self.texts.in_doubt)));
         details.extend(share.linear.map(|linear| part(self.texts.linear, linear)));
-        details.extend(share.target.map(|target| part(self.texts.target, target)));
-        self.row(&owner, &details, share.facings.share, share.target)
+        let mut value = self.texts.percent(share.facings.share);
+        if let Some(target) = share.target {
+            details += &format!(" · {} {}", self.texts.target, self.texts.fine_percent(target));
+            value = self
+                .texts
+                .fine_percent(f64::from(share.facings.count) / f64::from(share.facings.of.max(1)));
+        }
+        row(&owner, &details, &value, share.facings.share, share.target)
     }
 
     /// The report's prices, the wrong ones first.
@@ -112,7 +123,7 @@ impl Page<'_> {
                 @for price in prices {
                     tr.wrong[price.ok == Some(false)] {
                         td { (product_name(&price.name, &price.sku)) }
-                        td { (self.texts.price(price.seen)) }
+                        td { (self.texts.price(price.seen)) @if price.offer { " " small { (self.texts.offer) } } }
                         td { @if let Some(agreed) = price.agreed { (self.texts.price(agreed)) } @else { "–" } }
                     }
                 }
@@ -198,23 +209,29 @@ impl Page<'_> {
     }
 
     fn ratio(&self, label: &Markup, ratio: Ratio) -> Markup {
-        self.row(label, &self.parts(ratio), ratio.share, None)
+        row(
+            label,
+            &self.parts(ratio),
+            &self.texts.percent(ratio.share),
+            ratio.share,
+            None,
+        )
     }
 
     fn parts(&self, ratio: Ratio) -> String {
         (self.labels.of)(&self.texts.number(ratio.count), &self.texts.number(ratio.of))
     }
+}
 
-    /// A list item that shows a share of 0 to 1 as a percentage and as a bar, with a line at the target.
-    fn row(&self, label: &Markup, details: &str, share: f64, target: Option<f64>) -> Markup {
-        html! {
-            li {
-                span { (label) " " small { (details) } }
-                b { (self.texts.percent(share)) }
-                svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true" {
-                    path d=(format_args!("M0 0H{share}V1H0z")) {}
-                    @if let Some(target) = target { path.target d=(format_args!("M{target} 0V1")) {} }
-                }
+/// A list item that shows a share of 0 to 1 in words and as a bar, with a line at the target.
+fn row(label: &Markup, details: &str, value: &str, share: f64, target: Option<f64>) -> Markup {
+    html! {
+        li {
+            span { (label) " " small { (details) } }
+            b { (value) }
+            svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true" {
+                path d=(format_args!("M0 0H{share}V1H0z")) {}
+                @if let Some(target) = target { path.target d=(format_args!("M{target} 0V1")) {} }
             }
         }
     }
@@ -225,7 +242,7 @@ fn product_name(product: &str, sku: &str) -> Markup {
     name(if product.is_empty() { sku } else { product })
 }
 
-/// A list of [`Page::row`]s; nothing if there are none.
+/// A list of [`row`]s; nothing if there are none.
 fn list(rows: &Markup) -> Markup {
     html! { @if !rows.0.is_empty() { ul.shares { (rows) } } }
 }

@@ -31,8 +31,6 @@ pub struct Labels {
     pub how_to_answer: &'static str,
     /// Names a place of a question by its number from 1.
     pub place: fn(u32) -> String,
-    /// Says that the figures leave out the products of open questions. Takes their number.
-    pub without_questions: fn(usize) -> String,
     /// A question has no places.
     pub no_places: &'static str,
     /// Explains the marks on the photos.
@@ -63,7 +61,6 @@ static ENGLISH: Labels = Labels {
     stands_here: "Now it is here.",
     how_to_answer: "The photos leave these open. Look at the shelf, and answer yes or no. If a place shows the product, give its number too.",
     place: |number| format!("Place {number}"),
-    without_questions: |count| format!("The products of open questions ({count}) are not in these figures."),
     no_places: "No pack on the photos looks like it.",
     marks: "Named packs are framed in green, other packs in white, empty places dashed, and displays in blue. The numbers are those under “To do”. Zoom in to read the names.",
     sketches: "Where the photo is not available, products are grey, empty places dashed, and displays framed in blue. The numbers are those under “To do”.",
@@ -93,7 +90,6 @@ static GERMAN: Labels = Labels {
     stands_here: "Hier steht es jetzt.",
     how_to_answer: "Die Fotos lassen das offen. Bitte im Regal nachsehen und mit Ja oder Nein antworten. Wenn eine Stelle das Produkt zeigt, auch ihre Nummer angeben.",
     place: |number| format!("Stelle {number}"),
-    without_questions: |count| format!("Die Produkte offener Fragen ({count}) zählen hier nicht mit."),
     no_places: "Keine Packung auf den Fotos sieht so aus.",
     marks: "Erkannte Packungen sind grün umrandet, andere weiß, leere Plätze gestrichelt und Displays blau. Die Nummern sind die unter „Zu tun“. Zum Lesen der Namen vergrößern.",
     sketches: "Wo das Foto nicht verfügbar ist, sind Produkte grau, leere Plätze gestrichelt und Displays blau umrandet. Die Nummern sind die unter „Zu tun“.",

@@ -1,11 +1,12 @@
 //! Changes a report without computing it again, which is not possible once its results are deleted. Start with
 //! [`Report::note_answers`].
 
+use crate::catalogue::Catalogue;
 use crate::visit::Answer;
 
 use super::actions::{answer_rank, answer_to};
 use super::retakes::sentence;
-use super::{Language, Problem, Report, Warning};
+use super::{Language, Problem, Report, Store, Warning, findings};
 
 impl Report {
     /// Writes the rep's answers beside the actions, questions and retakes. Findings and figures stay as they are.
@@ -31,6 +32,20 @@ impl Report {
         }
         self.questions.sort_by_key(|question| question.answer.is_some());
         self.retakes.sort_by_key(|retake| retake.answer.is_some());
+    }
+
+    /// Gives the report another store. Its findings stay those by the rules of the first one.
+    pub fn move_to(&mut self, number: &str, catalogue: &Catalogue) {
+        let store = findings::store(number, catalogue);
+        let before = std::mem::replace(&mut self.store, Store::new(&store)).store;
+        self.checked_as = self
+            .checked_as
+            .take()
+            .or(Some(before))
+            .filter(|first| first != number);
+        self.sales_region = store.sales_region;
+        self.sections.left_out.clear();
+        self.all_checked = self.checked_as.is_none() && self.has_checked_all();
     }
 
     /// Writes the report's sentences in another language.

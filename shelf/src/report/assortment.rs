@@ -10,7 +10,7 @@ use crate::read::Index;
 use crate::visit::Verdict;
 
 use super::rules::Rules;
-use super::{Report, Task, products};
+use super::{Report, Task, WhyNotChecked, products};
 
 /// Most products that a report lists as [`Presence::NotSeen`].
 const NOT_SEEN_MAX: usize = 2_000;
@@ -80,7 +80,13 @@ impl Report {
 
         // Each step knows better than the one before.
         let mut all: BTreeMap<&str, Presence> = BTreeMap::new();
-        all.extend(self.sought(index).map(|sku| (sku, Presence::NotSeen)));
+        let is_whole = self.complete && self.retakes.iter().all(|retake| retake.answer.is_some());
+        let unseen = if is_whole {
+            Presence::NotSeen
+        } else {
+            Presence::NotChecked
+        };
+        all.extend(self.sought(index).map(|sku| (sku, unseen)));
         let without_finding = if is_own_catalogue {
             Presence::Present
         } else {
@@ -160,13 +166,29 @@ impl Report {
         findings
     }
 
-    /// The own products of the categories that were photographed. None while photos are lacking or must be taken again.
+    /// The own products whose places were photographed. None until the visit has ended.
     fn sought<'a>(&self, index: &'a Index) -> impl Iterator<Item = &'a str> {
-        let is_whole = self.complete && self.retakes.iter().all(|retake| retake.answer.is_some());
+        let has_ended = self.complete || self.is_partial();
         let categories = self.shares.iter().map(|share| share.category.as_str());
-        let categories: BTreeSet<&str> = categories.filter(|name| is_whole && !name.is_empty()).collect();
-        let sought = index.products_of(categories).into_iter().filter(|one| one.own);
+        let categories: BTreeSet<&str> = categories.filter(|name| has_ended && !name.is_empty()).collect();
+        let sought = index
+            .products_of(categories)
+            .into_iter()
+            .filter(|one| one.own && !self.sections.leave_out(&one.sku, &one.category));
         sought.map(|one| one.sku.as_str()).take(NOT_SEEN_MAX)
+    }
+
+    /// True if the visit has photographed the product's place, and leaves open whether it is there.
+    pub fn is_in_doubt(&self, product: &Listing) -> bool {
+        let Listing { sku, category, .. } = product;
+        let is_photographed = || {
+            let found = self.not_checked.binary_search_by(|one| one.sku.cmp(sku));
+            !found.is_ok_and(|at| self.not_checked[at].why == WhyNotChecked::CategoryNotPhotographed)
+                && self.shares.iter().any(|share| share.category == *category)
+                && !self.sections.leave_out(sku, category)
+        };
+        product.status == Presence::NotChecked
+            && (self.questions.iter().any(|one| one.sku == *sku) || is_photographed())
     }
 }
 

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalogue::Product;
 
-use super::Retake;
 use super::planogram::Fit;
 use super::rules::Rules;
 use super::scene::Scene;
+use super::{Retake, Sections};
 
 /// A category is on the photos, and is no stray or misnamed product, if it has this many different products there.
 const PRODUCTS_LEAST: usize = 2;
@@ -44,6 +44,7 @@ pub struct Coverage<'a> {
     has_poor: bool,
     categories: BTreeMap<&'a str, Cover>,
     fits: &'a [Fit<'a>],
+    sections: &'a Sections,
 }
 
 impl<'a> Coverage<'a> {
@@ -53,6 +54,7 @@ impl<'a> Coverage<'a> {
         fits: &'a [Fit<'a>],
         complete: bool,
         retakes: &[Retake],
+        sections: &'a Sections,
     ) -> Coverage<'a> {
         let is_spoilt = |photo: &u32| retakes.iter().any(|one| one.photo == *photo && one.is_spoilt());
         Coverage {
@@ -61,6 +63,7 @@ impl<'a> Coverage<'a> {
             has_poor: !scene.recognition.poor.iter().all(is_spoilt),
             categories: categories(scene, rules),
             fits,
+            sections,
         }
     }
 
@@ -69,6 +72,10 @@ impl<'a> Coverage<'a> {
         let category = product.category.as_str();
         if !self.complete {
             Cover::Incomplete
+        } else if self.sections.leave_out(&product.sku, &product.category)
+            && !self.fits.iter().any(|fit| fit.shows(&product.sku) == Some(true))
+        {
+            Cover::Elsewhere
         } else if self.has_poor {
             Cover::Poor
         } else if self.hidden.as_ref().is_none_or(|all| all.contains(category)) {

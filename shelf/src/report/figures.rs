@@ -2,7 +2,9 @@
 
 use super::scene::Scene;
 use super::stock::Stock;
-use super::{DisplayCheck, Figures, PlanogramCheck, PriceCheck, Ratio, Share, prices, shares};
+use super::{
+    DisplayCheck, Figures, PlanogramCheck, PriceCheck, Ratio, Report, Share, WhyNoDisplays, prices, shares,
+};
 
 impl Ratio {
     pub(super) fn new(count: u32, of: u32) -> Ratio {
@@ -64,6 +66,7 @@ impl Figures {
             share_targets: targets.map(|(reached, _)| reached),
             displays: Ratio::some(found, agreed),
             perfect_store: None,
+            perfect_store_at_least: None,
         };
         let parts = [
             figures.availability,
@@ -77,6 +80,52 @@ impl Figures {
             figures.perfect_store = Some(rounded(scores.iter().sum::<f64>() / scores.len() as f64));
         }
         figures
+    }
+}
+
+impl Report {
+    /// The perfect-store score if no open product is on the shelf, and no display on a photo to take again. So leaving
+    /// something out never raises it.
+    pub fn score_at_least(&self) -> Option<f64> {
+        let figures = &self.figures;
+        let score = figures.perfect_store?;
+        let stock = Ratio::some(self.stock().present, self.stock().total);
+        let hidden = self
+            .displays
+            .iter()
+            .filter(|one| one.why_not_checked == Some(WhyNoDisplays::RetakeNeeded));
+        let checked = figures.displays.map_or((0, 0), |ratio| (ratio.count, ratio.of));
+        let (found, agreed) = hidden.fold(checked, |(count, of), one| {
+            (
+                count.saturating_add(one.found.min(one.agreed)),
+                of.saturating_add(one.agreed),
+            )
+        });
+        // The report lacks the weights of targets. So this takes two parts out of the mean, and puts the others in.
+        let kept = [
+            figures.price_compliance,
+            figures.planogram_compliance,
+            figures.share_targets,
+        ];
+        let [old, new] = [
+            [figures.availability, figures.displays],
+            [stock, Ratio::some(found, agreed)],
+        ];
+        let parts = |two: [Option<Ratio>; 2]| kept.iter().chain(&two).flatten().count().max(1) as f64;
+        let sum = |two: [Option<Ratio>; 2]| two.iter().flatten().map(|ratio| ratio.share).sum::<f64>();
+        Some(rounded(
+            ((score * parts(old) - sum(old) + sum(new)) / parts(new)).clamp(0.0, 1.0),
+        ))
+    }
+
+    /// How many questions and requests for another photo have no answer.
+    pub fn unanswered(&self) -> u32 {
+        let questions = self.questions.iter().map(|one| &one.answer);
+        count(
+            questions
+                .chain(self.retakes.iter().map(|one| &one.answer))
+                .filter(|answer| answer.is_none()),
+        )
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::catalogue::{self, Catalogue};
 use crate::shelf::{ItemRef, Shelf};
-use crate::visit::{Photo, Visit};
+use crate::visit::{Photo, SceneKind, Visit};
 
 use super::actions::{actions, corrections};
 use super::coverage::Coverage;
@@ -18,8 +18,8 @@ use super::scene::Scene;
 use super::stock::Check;
 use super::unknown::Unknown;
 use super::{
-    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Store, Warning, displays, prices,
-    products, questions, retakes, shares, warnings,
+    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Sections, Store, Warning, displays,
+    prices, products, questions, retakes, shares, warnings,
 };
 
 impl Report {
@@ -34,7 +34,7 @@ impl Report {
         let (catalogue, texts) = (basis.index.catalogue(), basis.language.texts());
         let counts = Photos::new(photos, visit.photos.len());
         let complete = visit.closed && !visit.partial && counts.waiting == 0;
-        let store = store(visit, catalogue);
+        let store = store(&visit.store, catalogue);
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
         let likeness = Likeness::weigh(photos, &mut shelves, basis.index, &listed, &visit.last);
@@ -65,23 +65,28 @@ impl Report {
         let scene = Scene::new(&shelves, &recognition, catalogue, &in_place, layout);
         let rules = Rules::new(catalogue, &store, visit.day, scene.by_sku.keys().copied());
 
+        let sections = Sections::new(&scene, photos, &overlaps, visit);
         let unknown = Unknown::all(&scene, &rules);
         let check = Check {
             scene: &scene,
             rules: &rules,
             fits: &fits,
-            coverage: &Coverage::new(&scene, &rules, &fits, complete, &retakes),
+            coverage: &Coverage::new(&scene, &rules, &fits, complete, &retakes, &sections),
             unknown: &unknown,
             likeness: &likeness,
             photos,
             visit,
         };
         let stock = check.stock();
-        let moves = moves(&fits, &in_place, &scene, &unknown);
-        let (prices, prices_not_checked) = prices::checks(&scene, &rules, &moves);
+        let mut moves = moves(&fits, &in_place, &scene, &unknown);
+        moves.retain(|one| {
+            one.spot
+                .is_none_or(|(at, _)| visit.scene_of(photos[at as usize]) != SceneKind::Display)
+        });
+        let (prices, prices_not_checked) = prices::checks(&scene, photos, &rules, &moves);
         let planograms: Vec<_> = fits.iter().map(|fit| fit.check(&scene)).collect();
         let is_compared = |name: &&String| planograms.iter().any(|check| check.planogram == **name);
-        let shares = shares::shares(&scene, &catalogue.targets, &overlaps);
+        let shares = shares::shares(&scene, scene.counted(), &overlaps);
         let displays = displays::checks(photos, &shelves, &rules, &retakes, complete);
         let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &displays, &scene);
         let is_unknown = |one: &Warning| matches!(one.problem, Problem::UnknownStore { .. });
@@ -132,30 +137,33 @@ impl Report {
             products: Vec::new(),
             assortment: Vec::new(),
             sales_region: String::new(),
+            checked_as: None,
+            sections,
             shelves: photos
                 .iter()
                 .zip(shelves)
-                .map(|(photo, shelf)| PhotoShelf::new(photo, shelf))
+                .map(|(photo, shelf)| PhotoShelf::new(photo, visit, shelf))
                 .collect(),
         };
         report.products = products::mentioned(&report, catalogue);
         report.add_assortment(basis.index, true);
+        report.figures.perfect_store_at_least = report.score_at_least();
         report.all_checked = report.has_checked_all();
         report
     }
 }
 
 /// The visit's store. One that the catalogue lacks has only its number.
-fn store(visit: &Visit, catalogue: &Catalogue) -> catalogue::Store {
-    let listed = catalogue.store(&visit.store).cloned();
+pub fn store(number: &str, catalogue: &Catalogue) -> catalogue::Store {
+    let listed = catalogue.store(number).cloned();
     listed.unwrap_or_else(|| catalogue::Store {
-        store: visit.store.clone(),
+        store: number.to_owned(),
         ..catalogue::Store::default()
     })
 }
 
 impl Store {
-    fn new(store: &catalogue::Store) -> Store {
+    pub(super) fn new(store: &catalogue::Store) -> Store {
         Store {
             store: store.store.clone(),
             name: store.name.clone(),

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::geometry::Area;
 use crate::price::Price;
 use crate::shelf::{ItemRef, Shelf, Tag};
+use crate::visit::Photo;
 
 use super::actions::Draft;
+use super::offers::is_offer;
 use super::rules::Rules;
 use super::scene::{Pack, Scene};
 use super::{PriceCheck, PriceNotChecked, Region, WhyNoPrice};
@@ -38,7 +40,12 @@ pub fn tags(shelves: &[Option<Shelf>]) -> impl Iterator<Item = (ItemRef, &Tag)> 
 /// Compares the prices that were read with the agreed ones. Returns apart the agreed prices that could not be checked:
 /// no price was read, or a wrong one may be misread or on another product's tag. `moves` has the products that are
 /// misplaced.
-pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> (Vec<PriceCheck>, Vec<PriceNotChecked>) {
+pub fn checks(
+    scene: &Scene,
+    photos: &[&Photo],
+    rules: &Rules,
+    moves: &[Draft],
+) -> (Vec<PriceCheck>, Vec<PriceNotChecked>) {
     let readings = readings(scene, rules);
     let right = readings.values().filter(|reading| reading.ok == Some(true));
     let right: BTreeSet<_> = right
@@ -77,6 +84,7 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> (Vec<PriceCheck>
         // product is misplaced.
         let of_another = is_doubtful || right.contains(&(photo, row, sku)) || misplaced.contains(sku);
         let is_far = agreed.is_some_and(|agreed| agreed.max(seen).0 / FACTOR > agreed.min(seen).0);
+        let offer = ok == Some(false) && Some(seen) < agreed && is_offer(photos, photo, area);
         match ok {
             Some(false) if of_another => skip(sku, Some(seen), WhyNoPrice::OtherProduct, photo, area),
             Some(false) if is_far => skip(sku, Some(seen), WhyNoPrice::FarFromAgreed, photo, area),
@@ -85,7 +93,8 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> (Vec<PriceCheck>
                 name: name(sku),
                 seen,
                 agreed,
-                ok,
+                ok: ok.filter(|_| !offer),
+                offer,
                 photo,
                 area,
             }),

@@ -186,11 +186,12 @@ impl<'a> Series<'a> {
             if self.faults(bad).is_empty() {
                 continue;
             }
+            let scene = |photo: usize| self.visit.scene_of(self.photos[photo]);
             let later = || {
                 self.order[at + 1..]
                     .iter()
                     .copied()
-                    .filter(|new| self.is_good(*new))
+                    .filter(|new| self.is_good(*new) && scene(*new) == scene(bad))
             };
             let proven = later().find(|new| self.fills_place(at, *new) || self.shows_same(bad, *new));
             let is_likely = |new| self.answers_request(at, new) || self.continues_neighbour(at, new);

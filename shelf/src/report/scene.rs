@@ -122,7 +122,7 @@ impl<'a> Pack<'a> {
         }
     }
 
-    fn counts(&self) -> bool {
+    pub fn counts(&self) -> bool {
         self.facing.duplicate_of.is_none()
     }
 }

@@ -49,11 +49,15 @@ impl Part {
     }
 }
 
-/// The shelf shares in each category that was photographed. A category lists brands, then manufacturers, then
+/// The shelf shares in each category of these packs. A category lists brands, then manufacturers, then
 /// unrecognised packs. Brands and manufacturers are sorted by facings, most first. A brand with a target is listed even
 /// if it has no facing. A category has no shares if it is on a photo on which too few packs were recognised.
-pub fn shares(scene: &Scene, targets: &[Target], overlaps: &[Overlap]) -> Vec<Share> {
-    let mut categories = count(scene);
+pub fn shares<'a>(
+    scene: &Scene<'a>,
+    packs: impl Iterator<Item = &'a Pack<'a>>,
+    overlaps: &[Overlap],
+) -> Vec<Share> {
+    let mut categories = count(scene, packs);
     for pack in scene
         .recognition
         .poor
@@ -63,7 +67,7 @@ pub fn shares(scene: &Scene, targets: &[Target], overlaps: &[Overlap]) -> Vec<Sh
         categories.remove(pack.category.unwrap_or_default());
     }
     let mut agreed = BTreeMap::new();
-    for target in targets {
+    for target in &scene.catalogue.targets {
         if let Some(category) = categories.get_mut(target.category.as_str()) {
             let owner = (ShareKind::Brand, target.brand.as_str());
             category.owners.entry(owner).or_insert(Part::EMPTY);
@@ -90,10 +94,13 @@ pub fn shares(scene: &Scene, targets: &[Target], overlaps: &[Overlap]) -> Vec<Sh
     shares
 }
 
-fn count<'a>(scene: &Scene<'a>) -> BTreeMap<&'a str, Category<'a>> {
+fn count<'a>(
+    scene: &Scene<'a>,
+    packs: impl Iterator<Item = &'a Pack<'a>>,
+) -> BTreeMap<&'a str, Category<'a>> {
     let scales: Vec<Option<Scale>> = scene.packs.iter().map(|photo| Scale::of(photo)).collect();
     let mut categories: BTreeMap<&str, Category> = BTreeMap::new();
-    for pack in scene.counted() {
+    for pack in packs {
         let mm = width(pack).or_else(|| Some(scales[pack.at.photo as usize]?.mm(pack)));
         let category = categories
             .entry(pack.category.unwrap_or_default())

@@ -14,6 +14,7 @@ mod honest;
 mod names;
 mod questions;
 mod schema;
+mod sections;
 mod store;
 mod strange;
 mod visits;

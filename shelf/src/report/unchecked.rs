@@ -7,7 +7,7 @@ use crate::price::Price;
 use super::{Region, Report, WhyNoDisplays};
 
 /// What a report says about the store's must-stock products. Each is in exactly one of the four groups.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MustStockCounts {
     pub total: u32,
     /// Seen on a photo, or confirmed by the rep. Availability leaves out those whose absence would not have been noticed.
@@ -16,6 +16,13 @@ pub struct MustStockCounts {
     /// The products of open questions.
     pub asked: u32,
     pub not_checked: u32,
+}
+
+impl MustStockCounts {
+    /// The products that are neither found nor missing.
+    pub fn open(self) -> u32 {
+        self.asked.saturating_add(self.not_checked)
+    }
 }
 
 /// A must-stock product that no photo shows, but that is not certain to be missing.
@@ -89,6 +96,26 @@ pub enum WhyNoPrice {
 }
 
 impl Report {
+    /// [`Report::must_stock`], also for reports from before that field.
+    pub fn stock(&self) -> MustStockCounts {
+        self.must_stock.unwrap_or_else(|| {
+            let [present, missing] = [self.figures.availability, self.figures.out_of_stock]
+                .map(|ratio| ratio.map_or(0, |ratio| ratio.count));
+            let asked = self.questions.iter().filter(|one| one.answer.is_none()).count() as u32;
+            let not_checked = self.not_checked.len() as u32;
+            let total = [missing, asked, not_checked]
+                .into_iter()
+                .fold(present, u32::saturating_add);
+            MustStockCounts {
+                total,
+                present,
+                missing,
+                asked,
+                not_checked,
+            }
+        })
+    }
+
     /// Whether nothing is left open. See [`Report::all_checked`].
     pub(super) fn has_checked_all(&self) -> bool {
         let mut displays = self.displays.iter().filter_map(|check| check.why_not_checked);

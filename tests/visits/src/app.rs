@@ -203,7 +203,7 @@ impl<'a> App<'a> {
                 photo: photo.to_owned(),
                 replaces: replaces.to_owned(),
                 bytes: content.len() as u64,
-                timeout_us: 0,
+                ..Default::default()
             };
             let message = v1::StoreUploadRequest {
                 compare_only: Uploads(leader).check(&self.call, check.clone()).await?.known,
@@ -220,7 +220,7 @@ impl<'a> App<'a> {
                 photo: check.photo,
                 replaces: check.replaces,
                 source: Some(v1::add_upload_request::Source::Receipt(receipt)),
-                timeout_us: 0,
+                ..Default::default()
             };
             Uploads(leader).add(&self.call, add).await
         })

@@ -29,3 +29,4 @@ mod seeds;
 mod steps;
 mod stories;
 mod sums;
+mod supervision;

@@ -29,7 +29,15 @@ export function dayAndTime(time) {
   return new Date(time).toLocaleString(language === "de" ? "de" : "en-GB", { weekday: "long", hour: "2-digit", minute: "2-digit" });
 }
 
-/** @param {number} share 0 to 1. */
+/** @param {number} share 0 to 1. Less than all is never shown as 100%. */
 export function percent(share) {
-  return share.toLocaleString(language, { style: "percent" });
+  return (share < 1 ? Math.min(share, 0.99) : share).toLocaleString(language, { style: "percent" });
+}
+
+/**
+ * A share with up to one decimal, as targets have. It is rounded down, so it never seems to reach a missed target.
+ * @param {number} share
+ */
+export function finePercent(share) {
+  return (Math.floor(share * 1000 + 1e-6) / 1000).toLocaleString(language, { style: "percent", maximumFractionDigits: 1 });
 }

@@ -3,7 +3,7 @@
 import { count, finePercent, format, percent } from "../common/format.js";
 import { html } from "../common/preact.js";
 import { encode, link } from "./address.js";
-import { FIGURES, TASKS } from "./words.js";
+import { FIGURES, SCENES, TASKS } from "./words.js";
 
 /** @import { Figure, Question, Row } from "./insight.js" */
 /** @typedef {{question: Question, row: Row, name: string}} Props `name` is that of the figure. */
@@ -31,7 +31,7 @@ export function formatsOf(name, currency = "") {
  */
 export function nameOf({ key, names }, dimension) {
   const value = key[dimension];
-  return names[dimension] || (dimension === "task" && TASKS[value]) || value || "Not known";
+  return names[dimension] || (dimension === "task" && TASKS[value]) || (dimension === "scene" && SCENES[value]) || value || "Not known";
 }
 
 /**
@@ -52,7 +52,7 @@ export function titleOf(row, by) {
  * @param {string} name
  */
 export function weightOf(row, name) {
-  const { value = 0, before = 0, change = 0, of = 0 } = row.figures[name] ?? {};
+  const { value = 0, before = 0, change = 0, of = 0 } = row.figures[name]?.same_stores ?? {};
   return change && (Math.abs(change) / (FIGURES[name].isPrice ? Math.max(value, before) : 1)) * Math.sqrt(of);
 }
 
@@ -67,15 +67,18 @@ export function figureTitle(name, about) {
 }
 
 /**
- * "612 of 800 checks", or "from 45 prices".
+ * "612 of 800 checks", "3 found, 17 open, of 20 checks", or "from 45 prices".
  * @param {Props} props
  * @param {Figure} figure
  */
-function basisOf({ question, row, name }, { count: part, of }) {
+function basisOf({ question, row, name }, { count: part, of, open }) {
   const about = { ...question.filters, ...row.key };
   const countsStores = FIGURES[name].unit[0] === "check" && about.product !== undefined && about.store === undefined;
   const [one, several] = countsStores && question.view !== "repeated" ? ["store", "stores"] : FIGURES[name].unit;
-  return `${part === undefined ? "from" : `${count(part)} of`} ${count(of)} ${of === 1 ? one : several}`;
+  const all = `${count(of)} ${of === 1 ? one : several}`;
+  if (!open) return `${part === undefined ? "from" : `${count(part)} of`} ${all}`;
+  const known = part === undefined ? `${count(of - open)} scored` : FIGURES[name].better < 0 ? `${count(part - open)} missing` : `${count(part)} found`;
+  return `${known}, ${count(open)} open, of ${all}`;
 }
 
 /**
@@ -105,24 +108,31 @@ export function Basis(props) {
 export function Value({ row, name }) {
   const figure = row.figures[name];
   if (!figure) return html`<span class="absent">${FIGURES[name].absent}</span>`;
-  return html`<b class="value">${formatsOf(name, row.key.currency).format(figure.value)}</b>`;
+  const { value, target = 0, open } = figure;
+  // A share that misses its target is never rounded up to it.
+  const shown = value < target ? Math.max(0, Math.min(value, target - 0.001)) : value;
+  const bound = open ? html`<small>${FIGURES[name].better < 0 ? "at most" : "at least"} </small>` : null;
+  return html`<span>${bound}<b class="value">${formatsOf(name, row.key.currency).format(shown)}</b></span>`;
 }
 
 /**
- * The change against the period before, in points of a share or in percent of a price.
+ * The change against the period before in the same stores, in points of a share or in percent of a price.
  * @param {Props} props
  */
 export function Change({ question, row, name }) {
-  const { change, before } = row.figures[name] ?? {};
-  if (change === undefined || before === undefined) return null;
+  const compared = row.figures[name]?.same_stores;
+  if (!compared) return null;
+  const { change, before, open_before, of } = compared;
   const { isPrice, better } = FIGURES[name];
   const size = (Math.abs(isPrice && before ? change / before : change) * 100).toFixed(1);
   if (!Number(size)) return html`<span class="badge change">no change</span>`;
   const about = { ...question.filters, ...row.key };
   // A row does not say whose brand it is, so its gain is neither good nor bad.
   const isOurs = name !== "share" || about.own === "true" || (about.own ?? about.brand ?? about.product) === undefined;
-  const tone = !better || !isOurs ? "info" : change * better > 0 ? "good" : "bad";
-  return html`<span class="badge change ${tone}" title="Against the ${question.period} before">
+  // What was open before may have been there all along.
+  const isSure = Math.abs(change) > open_before / of + 1e-5;
+  const tone = !better || !isOurs ? "info" : change * better < 0 ? "bad" : isSure ? "good" : "info";
+  return html`<span class="badge change ${tone}" title="Against the ${question.period} before, in the same stores">
     ${change > 0 ? "+" : "−"}${size}${isPrice ? "%" : " pts"}
   </span>`;
 }

@@ -1,7 +1,7 @@
 // The controls above a view: the period and the filters.
 
 import { count } from "../common/format.js";
-import { html, useState } from "../common/preact.js";
+import { html, useEffect, useState } from "../common/preact.js";
 import { Dialog, Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { go, link } from "./address.js";
 import { nameOf } from "./figures.js";
@@ -21,8 +21,23 @@ const CHOICES_MAX = 50;
  */
 export function Segments({ label, name, chosen, choices }) {
   return html`<div class="segments" role="group" aria-label=${label}>
-    ${choices.map(([value, text]) => html`<a href=${link({ [name]: value })} aria-current=${value === chosen ? "true" : undefined}>${text}</a>`)}
+    ${choices.map(([value, text]) => html`<a href=${link({ [name]: value, cursor: undefined })} aria-current=${value === chosen ? "true" : undefined}>${text}</a>`)}
   </div>`;
+}
+
+/**
+ * A parameter of the address that the reader types. The field keeps her text while the page refreshes.
+ * @param {{label: string, name: string, value?: string, type?: string}} props
+ */
+export function TextFilter({ label, name, value = "", type = "search" }) {
+  const [typed, setTyped] = useState(value);
+  useEffect(() => setTyped(value), [value]);
+  /** @param {{currentTarget: HTMLInputElement}} event */
+  const choose = (event) => go({ [name]: event.currentTarget.value.trim() || undefined, cursor: undefined });
+  return html`<label class="typed"><small>${label}</small>
+    <input type=${type} value=${typed} onChange=${choose}
+      onInput=${(/** @type {{currentTarget: HTMLInputElement}} */ event) => setTyped(event.currentTarget.value)} />
+  </label>`;
 }
 
 /** @param {{question: Question, newest: string}} props */
@@ -32,7 +47,7 @@ export function PeriodPicker({ question: { period, to }, newest }) {
   function step(steps) {
     const first = firstDay(period, to, steps);
     // The last day lies in the newest week of a month, so a change from months to weeks shows that one.
-    go({ at: first >= newest ? undefined : lastDay(period, first) });
+    go({ at: first >= newest ? undefined : lastDay(period, first), cursor: undefined });
   }
   return html`<div class="row periods">
     <${Segments} label="Period" name="period" chosen=${period} choices=${[["week", "Week"], ["month", "Month"]]} />

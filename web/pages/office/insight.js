@@ -6,7 +6,8 @@ import { encode } from "./address.js";
 /** @import { Values } from "./address.js" */
 /** @import { Period } from "./periods.js" */
 
-/** @typedef {{value: number, count?: number, of: number, before?: number, change?: number, target?: number}} Figure */
+/** @typedef {{value: number, before: number, change: number, of: number, open: number, open_before: number}} Comparison */
+/** @typedef {{value: number, count?: number, of: number, open?: number, target?: number, same_stores?: Comparison}} Figure */
 /** @typedef {{period: string, key: Record<string, string>, names: Record<string, string>, figures: Record<string, Figure | undefined>}} Row */
 /** @typedef {{to: string, by: string[], figures: string[], invented: boolean, total: number, rows: Row[], changes: Row[]}} Answer */
 
@@ -46,11 +47,28 @@ export function ask(question, more = {}) {
   const url = `/v1/insight/${question.view}?${queryOf(question, more)}`;
   const known = fresh.get(url);
   if (known) return known;
-  const answer = call(url, { signal: AbortSignal.timeout(PATIENCE_MS) });
+  const answer = call(url, { signal: AbortSignal.timeout(PATIENCE_MS) }).then(withBounds);
   const forget = () => fresh.delete(url);
   fresh.set(url, answer);
   answer.then(() => setTimeout(forget, FRESH_MS), forget);
   return answer;
+}
+
+/** Has the next questions asked anew, after a change of the facts. */
+export function forgetAnswers() {
+  fresh.clear();
+}
+
+/**
+ * Puts each bound in the place of its plain figure, which leaves out what is open.
+ * @param {Answer} answer
+ */
+function withBounds(answer) {
+  const ending = /_at_(least|most)$/;
+  for (const bound of answer.figures.filter((name) => ending.test(name))) {
+    for (const { figures } of [...answer.rows, ...answer.changes]) figures[bound.replace(ending, "")] = figures[bound];
+  }
+  return { ...answer, figures: answer.figures.filter((name) => !ending.test(name)) };
 }
 
 /**

@@ -5,11 +5,13 @@ import { html, useEffect } from "../common/preact.js";
 import { Loading, ProblemNotice, useHash, useLoad } from "../common/ui.js";
 import { encode, only } from "./address.js";
 import { Catalogue } from "./catalogue.js";
+import { Feed } from "./feed.js";
 import { Filters, PeriodPicker } from "./filters.js";
 import { ask } from "./insight.js";
 import { Overview } from "./overview.js";
 import { Packs } from "./packs.js";
 import { firstDay, isDay, periodName } from "./periods.js";
+import { Unvisited } from "./unvisited.js";
 import { View } from "./view.js";
 import { Visit, Visits } from "./visits.js";
 import { COMMON, VIEWS } from "./words.js";
@@ -22,9 +24,14 @@ import { COMMON, VIEWS } from "./words.js";
 const MENU = {
   overview: "What changed",
   ...Object.fromEntries(Object.entries(VIEWS).map(([name, { title }]) => [name, title])),
+  feed: "Visits",
+  unvisited: "Not visited",
   catalogue: "Catalogue",
   packs: "Unknown packs",
 };
+
+/** @type {Record<string, unknown>} The parts that show no view. */
+const PARTS = { feed: Feed, unvisited: Unvisited, catalogue: Catalogue, packs: Packs };
 
 /** @param {{session: Session}} props */
 function Office({ session }) {
@@ -36,7 +43,7 @@ function Office({ session }) {
     document.title = `${MENU[view]} – Head office – Rebound`;
     scrollTo(0, 0);
     document.querySelector(".menu [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
-  }, [view]);
+  }, [view, address.cursor]);
 
   if (["rep", "monitor"].includes(session.role)) {
     return html`<main class="narrow"><p class="notice">This page is for head office. Your role, ${session.role}, cannot see it.</p></main>`;
@@ -50,11 +57,7 @@ function Office({ session }) {
       )}
     </nav>
     <main class="desk">
-      ${view === "catalogue"
-        ? html`<${Catalogue} canChange=${canChange} />`
-        : view === "packs"
-          ? html`<${Packs} canChange=${canChange} />`
-          : html`<${Figures} view=${view} address=${address} />`}
+      <${PARTS[view] ?? Figures} view=${view} address=${address} canChange=${canChange} />
       ${address.visits && html`<${Visits} encoded=${address.visits} />`}
       ${address.visit && html`<${Visit} key=${address.visit} id=${address.visit} />`}
     </main>
@@ -87,7 +90,7 @@ function Figures({ view, address }) {
   const extra = VIEWS[view]?.filters ?? [];
   const question = { view: isOverview ? "distribution" : view, period, from: to, to, filters: only(address, [...COMMON, ...extra]) };
   const isRunning = to === firstDay(period, new Date().toISOString());
-  const comparison = `${periodName(period, to)}${isRunning ? " so far" : ""}, against ${periodName(period, firstDay(period, to, -1))}`;
+  const comparison = `${periodName(period, to)}${isRunning ? " so far" : ""}, against ${periodName(period, firstDay(period, to, -1))}, in the same stores`;
   return html`<header class="head">
       <div><h1>${title}</h1><p class="quiet">${isOverview ? comparison : VIEWS[view].question}</p></div>
       <${PeriodPicker} question=${question} newest=${newest} />

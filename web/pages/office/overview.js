@@ -1,9 +1,10 @@
 // The first page: what changed most in all views, and how their main figures run.
 
+import { count, counted } from "../common/format.js";
 import { html } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { link } from "./address.js";
-import { Basis, Change, Headline, InventedNotice, Value, figureTitle, formatsOf, titleOf, weightOf } from "./figures.js";
+import { Change, Headline, InventedNotice, Value, figureTitle, formatsOf, titleOf, visitsOf, weightOf } from "./figures.js";
 import { ask } from "./insight.js";
 import { firstDay, periodName } from "./periods.js";
 import { Trend, overTime } from "./trend.js";
@@ -47,8 +48,8 @@ export function Overview({ question: asked }) {
     </div>`;
   }
   const before = periodName(period, firstDay(period, to, -1));
-  const canCompare = totals.some(({ rows: [row], figures }) => row?.period === to && row.figures[figures[0]]?.before !== undefined);
-  const calm = canCompare ? `Nothing has changed against ${before}.` : `A comparison needs visits in both ${before} and ${periodName(period, to)}.`;
+  const canCompare = totals.some(({ rows: [row], figures }) => row?.period === to && row.figures[figures[0]]?.same_stores);
+  const calm = canCompare ? `Nothing has changed against ${before} in the same stores.` : `A comparison needs visits to the same shelves in both ${before} and ${periodName(period, to)}.`;
   return html`<div class="results" aria-busy=${isLoading}>
     <${ProblemNotice} problem=${problem} />
     <${InventedNotice} answers=${totals} />
@@ -59,9 +60,11 @@ export function Overview({ question: asked }) {
     <div class="totals">
       ${totals.map(({ question, rows, figures: [name] }) => {
         const row = rows.find((one) => one.period === to) ?? { key: {}, figures: {} };
+        const doubt = rows.find((one) => one === row)?.figures.uncertain?.count ?? 0;
         return html`<section class="card tile" data-figure=${name}>
           <h3><a href=${link({ view: question.view })}>${figureTitle(name, question.filters)}<${Icon} name="next" /></a></h3>
           <${Headline} question=${question} row=${row} name=${name} />
+          ${doubt > 0 && html`<p><span class="badge warn">${counted(doubt, "facing")} uncertain</span></p>`}
           ${rows.some((one) => one !== row && one.figures[name]) && html`<${Trend} question=${question} rows=${rows} name=${name} />`}
         </section>`;
       })}
@@ -72,14 +75,20 @@ export function Overview({ question: asked }) {
 /** @param {{question: Question, row: Row, by: string[], name: string}} props */
 function Mover({ by, ...props }) {
   const { question, row, name } = props;
-  const before = formatsOf(name, row.key.currency).format(row.figures[name]?.before);
+  const compared = row.figures[name]?.same_stores;
+  if (!compared) return null;
+  const { of, open, open_before } = compared;
+  const before = formatsOf(name, row.key.currency).format(compared.before);
   return html`<li class="card tile">
     <p class="row spread"><small>${FIGURES[name].title}</small><${Change} ...${props} /></p>
     <h2><a href=${link({ view: question.view, ...row.key })}><bdi>${titleOf(row, by)}</bdi><${Icon} name="next" /></a></h2>
     <p class="headline">
       <span class="before"><span class="for-readers">From </span>${before}<span aria-hidden="true"> →</span><span class="for-readers"> to</span></span>
-      <${Value} ...${props} />
+      <${Value} name=${name} row=${{ ...row, figures: { [name]: compared } }} />
     </p>
-    <p class="footing"><${Basis} ...${props} /></p>
+    <p class="footing">
+      <a class="basis" href=${link(visitsOf(props))} title="Show the visits">${count(of)} ${FIGURES[name].unit[of === 1 ? 0 : 1]} compared</a>
+      ${open + open_before > 0 && html`<small>${count(open)} open, and ${count(open_before)} before</small>`}
+    </p>
   </li>`;
 }

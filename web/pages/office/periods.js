@@ -25,13 +25,21 @@ export function firstDay(period, someDay, steps = 0) {
 }
 
 /**
+ * The period's last day.
+ * @param {Period} period
+ * @param {string} someDay
+ */
+export function periodEnd(period, someDay) {
+  return dayOf(new Date(Date.parse(firstDay(period, someDay, 1)) - 1));
+}
+
+/**
  * The period's last day, but not after today.
  * @param {Period} period
  * @param {string} someDay
  */
 export function lastDay(period, someDay) {
-  const date = new Date(firstDay(period, someDay, 1));
-  date.setUTCDate(date.getUTCDate() - 1);
+  const date = new Date(periodEnd(period, someDay));
   return dayOf(new Date(someDay) > new Date() || date < new Date() ? date : new Date());
 }
 

@@ -30,7 +30,7 @@ export async function pageOf(all, { search, sort, descending, offset, limit }) {
   const sign = descending ? -1 : 1;
   /** @param {Row} row */
   const rank = (row) => {
-    const number = sort.startsWith("change:") ? row.figures[sort.slice("change:".length)]?.change : row.figures[sort]?.value;
+    const number = sort.startsWith("change:") ? row.figures[sort.slice("change:".length)]?.same_stores?.change : row.figures[sort]?.value;
     return number === undefined ? Number.MAX_VALUE : sign * number;
   };
   if (sort) rows.sort((one, other) => (sort in one.key ? sign * byText(nameOf(one, sort), nameOf(other, sort)) : rank(one) - rank(other)));
@@ -93,7 +93,7 @@ export function Groups({ question, answer, label, empty }) {
   });
   // A gap is always 100%, and six figures leave no room for a bar.
   columns.push(figureColumn(question, main, figureTitle(main, about), question.view !== "gaps" && others.length < 5));
-  if (rows.some((row) => row.figures[main]?.change !== undefined)) {
+  if (rows.some((row) => row.figures[main]?.same_stores?.change !== undefined)) {
     const cell = (/** @type {Row} */ row) => html`<${Change} question=${question} row=${row} name=${main} />`;
     columns.push({ title: "Change", sort: `change:${main}`, isNumber: true, cell });
   }

@@ -57,7 +57,7 @@ export function GroupTrends({ question, groups, name }) {
   const shown = isAll ? measured : measured.toSorted((one, other) => weightOf(other, name) - weightOf(one, name)).slice(0, LINES_MAX);
   const { value: rows, problem } = useLoad(async () => {
     const keys = groups.total > GROUPS_MAX ? shown.map((row) => row.key) : [{}];
-    const answers = await Promise.all(keys.map((key) => ask(overTime(question), { ...key, by: by.join() })));
+    const answers = await Promise.all(keys.map((key) => ask(overTime(question), { ...key, by: by.join(), compare: "false" })));
     return answers.flatMap((answer) => answer.rows).sort((one, other) => other.period.localeCompare(one.period));
   }, []);
   const title = `${FIGURES[name].title} by ${by.map((dimension) => DIMENSIONS[dimension].toLowerCase()).join(" and ")}`;

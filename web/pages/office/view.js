@@ -105,7 +105,7 @@ export function View({ question: asked, address }) {
         <${Groups} question=${question} answer=${groups} label="rows" empty=${nothing} />
       </section>
       ${list && html`<${FurtherList} key=${JSON.stringify(question)} question=${question} list=${list} />`}`}
-    <p class="quiet method">${method} Changes are against the ${question.period} before; “pts” are percentage points.</p>
+    <p class="quiet method">${method} Changes are against the ${question.period} before, and count only what both have measured in the same store; “pts” are percentage points.</p>
   </div>`;
 }
 

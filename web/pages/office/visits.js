@@ -89,7 +89,7 @@ export function Visit({ id }) {
   const { value: [report, { photos }] = [undefined, { photos: [] }], problem } = useLoad(() => loadVisit(id), []);
   const gone = id.startsWith("invented-")
     ? "This visit is invented, so it has no report and no photos."
-    : "The report and the photos of this visit are no longer kept. Its figures still count.";
+    : "The report and the photos of this visit are no longer kept. Its figures still count, unless it was deleted.";
   const deleted = photos.filter((photo) => photo.state === "deleted").length;
   const title = report ? report.store.name || report.store.store || "Visit" : "Visit";
   return html`<${Dialog} title=${title} isWide=${problem?.status !== 404} onClose=${() => go({ visit: undefined })}>

@@ -11,10 +11,14 @@ export const DIMENSIONS = {
   brand: "Brand",
   product: "Product",
   task: "Task",
+  scene: "Scene",
 };
 
 /** The dimensions that all views have. Their filters stay when the reader changes the view. */
-export const COMMON = Object.keys(DIMENSIONS).filter((name) => name !== "task");
+export const COMMON = Object.keys(DIMENSIONS).filter((name) => name !== "task" && name !== "scene");
+
+/** @type {Record<string, string>} */
+export const SCENES = { main: "Main shelf", display: "Display", cooler: "Cooler" };
 
 /** @type {Record<string, string>} */
 export const TASKS = {
@@ -52,13 +56,13 @@ export const VIEWS = {
   distribution: {
     title: "Distribution",
     question: "In what share of the stores is each of our products?",
-    method: "A check is one product in one store. Each store counts once, by its latest visit that checked the product.",
+    method: "A check is one product in one store. Each store counts once, by its latest visit that looked for the product. An open check counts as not found.",
     by: ["product", "chain", "store"],
     sort: "lowest",
     watched: "product",
     list: {
       title: "Stores that lack what they must stock",
-      about: "The product was missing at its latest check.",
+      about: "The product was missing at its latest check. Open products may be missing too.",
       view: "gaps",
       by: "store,product",
       empty: "No product that was checked is missing.",
@@ -68,14 +72,14 @@ export const VIEWS = {
     title: "Availability",
     question: "How much of what stores must stock is on the shelf?",
     method:
-      "A check is one must-stock product in one store, at its latest visit that checked it. " +
-      "What the photos did not show is not checked, and never counts as out of stock.",
+      "A check is one must-stock product in one store, at its latest visit that looked for it. " +
+      "It is open if a question has no answer, or if no photo showed its place. An open check never counts as on the shelf.",
     by: ["product", "region", "store"],
     sort: "lowest",
     watched: "product,region",
     list: {
       title: "Out of stock again and again",
-      about: "The product was missing at two or more visits in twelve weeks.",
+      about: "The product was missing at two or more visits in twelve weeks. Open checks are not listed.",
       view: "repeated",
       by: "store,product",
       empty: "No product was missing twice in the same store.",
@@ -86,17 +90,18 @@ export const VIEWS = {
     title: "Share of shelf",
     question: "How much of the shelf do we and each competitor have?",
     method:
-      "A facing is one pack at the front of a shelf. Each category of a store counts once, by its latest visit that showed it. " +
-      "Packs that were not recognised count as those of others. A target is the mean of the shelves that have one.",
+      "A facing is one pack at the front of a shelf. Each category counts once in each scene of a store, by its latest visit that showed it. " +
+      "Packs that were not recognised count as those of others. A target is the mean of the shelves that have one. " +
+      "A facing is uncertain if many packs on its shelf have no sure brand, or if two photos may show it.",
     by: ["category,brand", "region", "store"],
     sort: "key",
     watched: "category,brand",
-    filters: ["own"],
+    filters: ["own", "scene"],
   },
   prices: {
     title: "Prices",
     question: "What do our products and those of competitors cost?",
-    method: "Each store counts once for a product, by the latest price tag that was read. Currencies are never mixed.",
+    method: "Each store counts once for a product, by the latest price tag that was read. Currencies are never mixed. An offer is neither as agreed nor wrong.",
     by: ["product", "chain", "store"],
     sort: "key",
     watched: "product",
@@ -105,7 +110,9 @@ export const VIEWS = {
   execution: {
     title: "Execution",
     question: "How well do stores follow the plan, and what did reps do?",
-    method: "Score, planogram and displays count each store once, by its latest visit that measured them. Actions count at every visit.",
+    method:
+      "Score, planogram and displays count each store once, by its latest visit that measured them. " +
+      "A store without a score is open, and counts as 0 until its questions are answered. Actions count at every visit.",
     by: ["region", "chain", "store"],
     sort: "lowest",
     watched: "chain",
@@ -145,6 +152,7 @@ export const FIGURES = {
   checked: { title: "Could be checked", unit: ["due check", "due checks"], absent: "None due", better: 1 },
   share: { title: "Share of shelf", unit: ["facing", "facings"], absent: "Not checked", better: 1 },
   targets_met: { title: "Targets reached", unit: ["target", "targets"], absent: "No target", better: 1 },
+  uncertain: { title: "Uncertain", unit: ["facing", "facings"], absent: "No facings", better: -1 },
   median: { title: "Median price", ...PRICES },
   lowest: { title: "Lowest price", ...PRICES },
   highest: { title: "Highest price", ...PRICES },

@@ -44,9 +44,10 @@ async function shrink(file) {
  * @param {string} visit
  * @param {Blob} file
  * @param {string} [replaces]
+ * @param {string} [scene]
  * @returns {Promise<"unreadable" | "phoneFull" | undefined>} Why it was not added.
  */
-export async function addPhoto(visit, file, replaces) {
+export async function addPhoto(visit, file, replaces, scene) {
   const jpeg = await shrink(file).catch(() => undefined);
   if (!jpeg) return "unreadable";
   const subject = newId();
@@ -54,7 +55,7 @@ export async function addPhoto(visit, file, replaces) {
   // The copy comes first, because the page shows the photo as soon as it is in the outbox.
   await remember(url, { bytes: jpeg, type: "image/jpeg" });
   try {
-    await enqueue({ visit, kind: "photo", method: "PUT", url: url + query({ replaces }), jpeg, subject, replaces });
+    await enqueue({ visit, kind: "photo", method: "PUT", url: url + query({ replaces, scene }), jpeg, subject, replaces, scene });
   } catch {
     return "phoneFull";
   }

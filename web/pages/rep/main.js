@@ -61,7 +61,7 @@ function App() {
     </main>`;
   }
   if (visit) return html`<${Visit} key=${visit} id=${visit} />`;
-  return hash.has("new") ? html`<${StorePicker} />` : html`<${Visits} session=${session} />`;
+  return hash.has("new") ? html`<${StorePicker} rep=${session.name} />` : html`<${Visits} session=${session} />`;
 }
 
 /** Lets the page load without a network. Browsers allow this only with HTTPS, or on the same machine. */

@@ -19,6 +19,7 @@ import { transact } from "./storage.js";
  * @property {ArrayBuffer} [jpeg]
  * @property {string} [subject] The id of the photo or the action.
  * @property {string} [replaces]
+ * @property {string} [scene]
  * @property {Problem} [problem] Why its last attempt failed.
  * @property {boolean} [isConfirmed]
  */

@@ -3,12 +3,13 @@
 import { html, useState } from "../common/preact.js";
 import { Dialog, Icon } from "../common/ui.js";
 import { photoUrl, useImage } from "../report/photos.js";
+import { texts as reportTexts } from "../report/texts.js";
 import { isRefused } from "./outbox.js";
 import { texts } from "./texts.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Change } from "./outbox.js" */
-/** @typedef {{id: string, state: string, reason?: string}} Photo */
+/** @typedef {{id: string, state: string, reason?: string, scene?: string | null}} Photo */
 
 /**
  * The photos that count, in the order in which they were taken: those on the server and those on their way.
@@ -21,6 +22,7 @@ export function currentPhotos(known, changes) {
   /** @type {Photo[]} */
   const local = taken.map((change) => ({
     id: String(change.subject),
+    scene: change.scene,
     state: change.isConfirmed ? "waiting" : isRefused(change) ? "refused" : isStuck ? "saved" : "sending",
   }));
   const gone = new Set(changes.map((change) => (change.kind === "remove" ? change.subject : change.replaces)));
@@ -72,6 +74,7 @@ export function PhotoGrid({ visit, photos, shrinking, retakeButton, onRemove }) 
               <${Picture} url=${photoUrl(visit, photo.id)} />
               <span class="for-readers">${texts.photo(index + 1)}</span>
               <span class="count" aria-hidden="true">${index + 1}</span>
+              ${photo.scene && html`<span class="scene">${reportTexts.scene[photo.scene]}</span>`}
               <${StateBadge} photo=${photo} />
             </button>
           </li>`,
@@ -85,6 +88,18 @@ export function PhotoGrid({ visit, photos, shrinking, retakeButton, onRemove }) 
         ${onRemove && html`<button onClick=${() => onRemove(openId)}>${texts.remove}</button>`}${retakeButton(openId)}
       </div>
     <//>`}`;
+}
+
+/**
+ * A second tap takes the choice back. Without one, the report decides.
+ * @param {{scene: string, onChoose: (scene: string) => void}} props
+ */
+export function ScenePicker({ scene, onChoose }) {
+  return html`<div class="scenes" role="group" aria-label=${texts.nextPhotos}>
+    ${Object.entries(reportTexts.scene).map(
+      ([name, label]) => html`<button aria-pressed=${name === scene} onClick=${() => onChoose(name === scene ? "" : name)}>${label}</button>`,
+    )}
+  </div>`;
 }
 
 /** @param {{url: string}} props */

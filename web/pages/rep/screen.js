@@ -14,10 +14,11 @@ import { texts } from "./texts.js";
  * @param {string} [props.subtitle]
  * @param {boolean} [props.isFirst] True: there is no screen to go back to.
  * @param {Problem} [props.problem] Why this screen cannot read from the server.
+ * @param {Children} [props.options] They stand above the buttons.
  * @param {Children} [props.buttons]
  * @param {Children} [props.children]
  */
-export function Screen({ title, subtitle, isFirst, problem, buttons, children }) {
+export function Screen({ title, subtitle, isFirst, problem, options, buttons, children }) {
   const waiting = useChanges().filter((change) => !change.isConfirmed);
   const refused = waiting.find(isRefused);
   const trouble = waiting.find((change) => change.problem && !isRefused(change))?.problem ?? problem;
@@ -44,6 +45,7 @@ export function Screen({ title, subtitle, isFirst, problem, buttons, children })
         </div>`}
         ${trouble && html`<${Trouble} problem=${trouble} photos=${photos} />`}
       </div>
+      ${options}
       <div class="choices">${buttons}</div>
     </footer>`;
 }

@@ -1,4 +1,4 @@
-// The choice of the store, which opens a visit. Without a network, the rep's recent stores and a typed number work.
+// The choice of the store, which opens a visit. Without a network, the rep's own and recent stores and a typed number work.
 
 import { path, query } from "../common/api.js";
 import { html, useState } from "../common/preact.js";
@@ -9,10 +9,11 @@ import { enqueue } from "./outbox.js";
 import { Screen } from "./screen.js";
 import { texts } from "./texts.js";
 
-/** @typedef {{store: string, name?: string, chain?: string}} Store */
+/** @typedef {{store: string, name?: string, chain?: string, address?: string, city?: string}} Store */
 
 const RECENT_MAX = 300;
 const SHOWN_MAX = 50;
+const OWN_MAX = 1000;
 
 /** @returns {Store[]} The stores that she has visited, the latest first. */
 function recent() {
@@ -40,15 +41,24 @@ async function openVisit(chosen) {
   location.replace(path`#visit=${visit}`);
 }
 
-export function StorePicker() {
+/** @param {{rep: string}} props */
+export function StorePicker({ rep }) {
   const [typed, setTyped] = useState("");
   const [isOpening, setOpening] = useState(false);
   const search = useSettled(typed.trim());
   const { value, problem } = useCopy(`/v1/stores${query({ search, limit: SHOWN_MAX })}`);
-  const matches = (/** @type {Store} */ store) => Object.values(store).join(" ").toLowerCase().includes(search.toLowerCase());
+  const { value: hers } = useCopy(`/v1/stores${query({ rep, limit: OWN_MAX })}`);
+  /** @param {Store} store */
+  const matches = ({ store, name, chain, address, city }) => {
+    const text = [store, name, chain, address, city].join(" ").toLowerCase();
+    return search.toLowerCase().split(/\s+/).every((word) => text.includes(word));
+  };
+  /** @type {Store[]} */
+  const own = (hers?.stores ?? []).filter(matches);
   /** @type {Store[]} */
   const found = (value?.stores ?? []).filter((/** @type {Store} */ store) => !problem || matches(store));
-  const stores = [...new Map([...recent().filter(matches), ...found].map((store) => [store.store, store])).values()];
+  const stores = [...new Map([...own, ...recent().filter(matches), ...found, ...own].map((store) => [store.store, store])).values()];
+  const others = stores.slice(own.length, own.length + SHOWN_MAX);
 
   const choose = (/** @type {Store} */ store) => {
     setOpening(true);
@@ -61,7 +71,10 @@ export function StorePicker() {
   const row = (store, name = store.name || store.store) =>
     html`<li key=${store.store}>
       <button class="card row spread" disabled=${isOpening} onClick=${() => choose(store)}>
-        <span class="name"><b><bdi>${name}</bdi></b><small><bdi>${[store.store, store.chain].filter(Boolean).join(" · ")}</bdi></small></span>
+        <span class="name">
+          <b><bdi>${name}</bdi></b><small><bdi>${[store.store, store.chain].filter(Boolean).join(" · ")}</bdi></small>
+          <small><bdi>${[store.address, store.city].filter(Boolean).join(", ")}</bdi></small>
+        </span>
         <${Icon} name="next" />
       </button>
     </li>`;
@@ -69,8 +82,12 @@ export function StorePicker() {
     onInput=${(/** @type {{currentTarget: HTMLInputElement}} */ event) => setTyped(event.currentTarget.value)} />`;
   return html`<${Screen} title=${texts.whichStore} problem=${problem}>
     ${field}
+    ${own.length > 0 &&
+    html`<h2>${texts.ownStores}</h2>
+      <ul class="stack stores">${own.map((store) => row(store))}</ul>
+      ${others.length > 0 && html`<h2>${texts.otherStores}</h2>`}`}
     <ul class="stack stores">
-      ${stores.slice(0, SHOWN_MAX).map((store) => row(store))}
+      ${others.map((store) => row(store))}
       ${search && !stores.length && (value || problem) && row({ store: search }, texts.useNumber)}
     </ul>
     ${!value && !problem && html`<${Loading} label=${texts.loading} />`}

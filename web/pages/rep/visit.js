@@ -9,7 +9,7 @@ import { ReportView } from "../report/report.js";
 import { CameraButton, addPhoto } from "./camera.js";
 import { useCopy } from "./copies.js";
 import { enqueue, isRefused, useChanges } from "./outbox.js";
-import { PhotoGrid, currentPhotos, isBad, isSettled } from "./photos.js";
+import { PhotoGrid, ScenePicker, currentPhotos, isBad, isSettled } from "./photos.js";
 import { Screen } from "./screen.js";
 import { recall, remember } from "./storage.js";
 import { storeName } from "./stores.js";
@@ -19,7 +19,7 @@ import { texts } from "./texts.js";
 /** @import { Change } from "./outbox.js" */
 /** @import { Photo } from "./photos.js" */
 /** @import { Report } from "../report/types.js" */
-/** @typedef {{visit: {store: string, date: string, state: string, unknown_store: boolean, held_until?: string}, photos: Photo[], version: string}} State */
+/** @typedef {{visit: {store: string, store_name?: string, date: string, state: string, unknown_store: boolean, held_until?: string}, photos: Photo[], version: string}} State */
 
 /**
  * The visit as the server knows it, kept current by its events.
@@ -52,6 +52,7 @@ export function Visit({ id }) {
   const [shrinking, setShrinking] = useState(0);
   const [failure, setFailure] = useState("");
   const [dialog, setDialog] = useState("");
+  const [chosenScene, setScene] = useState(/** @type {string | undefined} */ (undefined));
   const lastPhoto = useRef(Promise.resolve());
 
   const isDone = changes.some((change) => change.kind === "done") || ["working", "complete"].includes(state?.visit.state ?? "");
@@ -64,6 +65,8 @@ export function Visit({ id }) {
   const report = loaded.value || undefined;
   const photos = currentPhotos(state?.photos ?? [], changes);
   const unsettled = photos.filter((photo) => !isSettled(photo));
+  // A phone may load the page again while its camera is open.
+  const scene = chosenScene ?? photos.at(-1)?.scene ?? "";
 
   /** @type {(change: Omit<Change, "visit">) => void} */
   const save = (change) => void enqueue({ visit: id, ...change }).catch(() => setFailure(texts.phoneFull));
@@ -74,7 +77,7 @@ export function Visit({ id }) {
     // One at a time: a decoded photo takes 50 MB or more.
     for (const file of files) {
       lastPhoto.current = lastPhoto.current.then(async () => {
-        const why = await addPhoto(id, file, replaces);
+        const why = await addPhoto(id, file, replaces, replaces ? undefined : scene);
         if (why) setFailure(texts[why]);
         setShrinking((count) => count - 1);
       });
@@ -106,8 +109,8 @@ export function Visit({ id }) {
           <${Icon} name="check" />${texts.done}
         </button>`;
   const { store, date } = state?.visit ?? opening?.json ?? {};
-  return html`<${Screen} title=${report?.store.name || (store ? storeName(store) : texts.visit)} subtitle=${date && longDate(date)}
-    problem=${problem ?? loaded.problem} buttons=${buttons}>
+  return html`<${Screen} title=${report?.store.name || state?.visit.store_name || (store ? storeName(store) : texts.visit)} subtitle=${date && longDate(date)}
+    problem=${problem ?? loaded.problem} options=${html`<${ScenePicker} scene=${scene} onChoose=${setScene} />`} buttons=${buttons}>
     ${failure && html`<p class="notice bad" role="alert">${failure}</p>`}
     ${!report && state?.visit.unknown_store && html`<p class="notice warn">${texts.unknownStore}</p>`}
     ${!isDone && state?.visit.state === "partial" && html`<p class="notice warn">${texts.leftOpen}</p>`}

@@ -4,6 +4,7 @@ import { call, path, query } from "../common/api.js";
 import { longDate, percent, switchLanguage } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { Icon, Loading } from "../common/ui.js";
+import { stockText, toneOf } from "../report/checks.js";
 import { useCopy } from "./copies.js";
 import { useChanges } from "./outbox.js";
 import { Screen } from "./screen.js";
@@ -12,7 +13,8 @@ import { localDay, storeName } from "./stores.js";
 import { texts } from "./texts.js";
 
 /** @import { Session } from "../common/frame.js" */
-/** @typedef {{id: string, store: string, date: string, state: string, score?: number | null}} Visit */
+/** @import { Findings } from "../report/types.js" */
+/** @typedef {{id: string, store: string, store_name?: string, date: string, state: string, findings?: Findings | null}} Visit */
 
 /** @param {{session: Session}} props */
 export function Visits({ session }) {
@@ -26,13 +28,17 @@ export function Visits({ session }) {
   const visits = [...new Map(all.map((visit) => [visit.id, visit])).values()];
   visits.sort((one, other) => other.date.localeCompare(one.date) || other.id.localeCompare(one.id));
 
-  const row = (/** @type {Visit} */ { id, store, date, state, score }) => {
+  const row = (/** @type {Visit} */ { id, store, store_name, date, state, findings }) => {
     const shown = waiting.some((change) => change.visit === id) ? "unsent" : state;
+    const { unanswered, score_at_least: score } = (shown === "complete" && findings) || {};
     return html`<li key=${id}>
       <a class="card row spread" href=${path`#visit=${id}`}>
-        <span class="name"><b><bdi>${storeName(store)}</bdi></b><small>${longDate(date)}</small></span>
-        <span class="badge ${shown === "complete" ? "good" : shown === "working" ? "info" : "warn"}">
-          ${texts.visitState[shown]}${shown === "complete" && typeof score === "number" && ` · ${percent(score)}`}
+        <span class="name">
+          <b><bdi>${store_name || storeName(store)}</bdi></b><small>${longDate(date)}</small>
+          ${findings && findings.of > 0 && html`<small>${stockText(findings)}</small>`}
+        </span>
+        <span class="badge ${toneOf(shown, findings)}">
+          ${unanswered ? texts.unanswered(unanswered) : texts.visitState[shown]}${typeof score === "number" && ` · ${percent(score)}`}
         </span>
       </a>
     </li>`;

@@ -1,24 +1,61 @@
 // The parts of a report that ask nothing of the rep: figures, shares, and what was not checked.
 
-import { percent } from "../common/language.js";
+import { finePercent, percent } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { texts } from "./texts.js";
 
-/** @import { Report } from "./types.js" */
+/** @import { Findings, Report, Stock } from "./types.js" */
+
+/**
+ * "3 found, 17 open, of 20"
+ * @param {Stock} stock
+ */
+export function stockText({ found, missing, open, of }, words = texts.stock) {
+  const parts = [`${found} ${words.found}`, missing && `${missing} ${words.missing}`, open && `${open} ${words.open}`, `${words.of} ${of}`];
+  return parts.filter(Boolean).join(", ");
+}
+
+/**
+ * The colour of a visit in a list. It is green only if nothing is left open.
+ * @param {string} state
+ * @param {Findings | null} [findings]
+ */
+export function toneOf(state, findings) {
+  if (state === "working") return "info";
+  if (state !== "complete" || findings?.open || findings?.unanswered) return "warn";
+  return typeof findings?.score_at_least === "number" ? "good" : "";
+}
+
+/**
+ * @param {Report} report
+ * @returns {Stock}
+ */
+function stockOf({ must_stock: counts, figures, questions, not_checked }) {
+  const [found, missing] = [counts?.present ?? figures.availability?.count ?? 0, counts?.missing ?? figures.out_of_stock?.count ?? 0];
+  const of = counts?.total ?? found + missing + not_checked.length + questions.filter((question) => !question.answer).length;
+  return { found, missing, of, open: of - found - missing };
+}
 
 /** @param {{report: Report}} props */
-export function Figures({ report: { figures } }) {
+export function Figures({ report }) {
+  const { figures } = report;
+  const stock = stockOf(report);
+  const bound = stock.open ? texts.atLeast : "";
+  // The score of an earlier version leaves out what is open.
+  const score = figures.perfect_store_at_least ?? (stock.open ? null : figures.perfect_store);
   const measured = Object.entries(texts.figure).flatMap(([name, label]) => {
     const ratio = figures[name];
     return ratio ? [[label, percent(ratio.share), texts.of(ratio.count, ratio.of)]] : [];
   });
-  if (figures.perfect_store !== null) measured.unshift([texts.score, percent(figures.perfect_store)]);
+  if (stock.of) measured.unshift([texts.onShelf, percent(stock.found / stock.of), stockText(stock), bound]);
+  if (score !== null) measured.unshift([texts.score, percent(score), "", bound]);
   if (!measured.length) return null;
   return html`<section class="stack">
     <h2>${texts.figures}</h2>
     <dl class="figures">
       ${measured.map(
-        ([label, value, parts]) => html`<div class="card"><dt>${label}</dt><dd><b>${value}</b> <small>${parts}</small></dd></div>`,
+        ([label, value, parts, bound]) =>
+          html`<div class="card"><dt>${label}</dt><dd>${bound && `${bound} `}<b>${value}</b> <small>${parts}</small></dd></div>`,
       )}
     </dl>
   </section>`;
@@ -33,9 +70,9 @@ export function Shares({ report }) {
     html`<li>
       <bdi>${kind === "unknown" ? texts.unknownPacks : name}</bdi>
       <span>
-        <b>${percent(facings.share)}</b>${" "}
+        <b>${target ? finePercent(facings.count / facings.of) : percent(facings.share)}</b>${" "}
         <small>
-          ${texts.of(facings.count, facings.of)}${doubtful ? `, ${doubtful} ${texts.inDoubt}` : ""}${target ? `, ${texts.target} ${percent(target)}` : ""}
+          ${texts.of(facings.count, facings.of)}${doubtful ? `, ${doubtful} ${texts.inDoubt}` : ""}${target ? `, ${texts.target} ${finePercent(target)}` : ""}
           ${uncertain && `, ${texts.uncertain}`}
         </small>
       </span>

@@ -66,6 +66,8 @@ export function ReportView({ report, verdicts, onAnswer, retakeButton }) {
 
   return html`<div class="report" data-revision=${report.revision}>
     ${report.warnings.map((warning) => html`<p class="notice warn">${warning.text}</p>`)}
+    ${report.checked_as !== undefined && html`<p class="notice warn">${texts.checkedAs(report.checked_as)}</p>`}
+    ${report.sections?.photographed.some(({ scene }) => scene === "other") && html`<p class="notice info">${texts.notMainShelf}</p>`}
     ${report.revision === 0 && html`<p class="notice info">${texts.preliminary}</p>`}
     ${list("retakes", texts.retakes, report.retakes, retake)}
     ${list("questions", texts.questions, report.questions, question)}
@@ -143,6 +145,6 @@ function Photos({ report }) {
   const [isOpen, setOpen] = useState(false);
   return html`<details class="card" onToggle=${() => setOpen(true)}>
     <summary><h2>${texts.photos} (${report.shelves.length})</h2></summary>
-    <div class="gallery">${isOpen && report.shelves.map((_, photo) => html`<${Place} report=${report} photo=${photo} />`)}</div>
+    <div class="gallery">${isOpen && report.shelves.map(({ scene = "" }, photo) => html`<${Place} report=${report} photo=${photo} caption=${texts.scene[scene]} />`)}</div>
   </details>`;
 }

@@ -35,13 +35,20 @@ export const texts = translated(
     verdict: { done: "Done", "not-possible": "Not possible", wrong: "Not true", yes: "Yes", no: "No" },
     /** @type {Record<string, string>} */
     figure: {
-      availability: "On the shelf",
       price_compliance: "Right prices",
       planogram_compliance: "In the right place",
       share_targets: "Share targets reached",
       displays: "Displays",
     },
     score: "Perfect store",
+    onShelf: "On the shelf",
+    stock: { found: "found", missing: "missing", open: "open", of: "of" },
+    atLeast: "at least",
+    /** @type {Record<string, string>} */
+    scene: { main: "Main shelf", display: "Display", cooler: "Cooler" },
+    notMainShelf:
+      "These photos show less than half of a shelf that an earlier visit saw, so they do not replace it. If it is the whole shelf, add a photo as “Main shelf”.",
+    checkedAs: (/** @type {string} */ store) => `This visit was moved. It was checked by the rules of its first store (${store}).`,
     /** @type {Record<string, string>} */
     why: {
       "photos-missing": "Photos are still missing",
@@ -91,13 +98,19 @@ export const texts = translated(
     display: "Display",
     verdict: { done: "Erledigt", "not-possible": "Geht nicht", wrong: "Stimmt nicht", yes: "Ja", no: "Nein" },
     figure: {
-      availability: "Im Regal",
       price_compliance: "Richtige Preise",
       planogram_compliance: "Am richtigen Platz",
       share_targets: "Anteilsziele erreicht",
       displays: "Displays",
     },
     score: "Perfect Store",
+    onShelf: "Im Regal",
+    stock: { found: "gefunden", missing: "fehlend", open: "offen", of: "von" },
+    atLeast: "mindestens",
+    scene: { main: "Stammregal", display: "Display", cooler: "Kühler" },
+    notMainShelf:
+      "Diese Fotos zeigen weniger als die Hälfte eines Regals, das ein früherer Besuch sah, und ersetzen es deshalb nicht. Ist es das ganze Regal, bitte ein Foto als „Stammregal“ hinzufügen.",
+    checkedAs: (store) => `Dieser Besuch wurde verschoben. Geprüft wurden die Vorgaben seines ersten Markts (${store}).`,
     why: {
       "photos-missing": "Es fehlen noch Fotos",
       "retake-needed": "Vielleicht auf einem Foto, das neu aufgenommen werden muss",

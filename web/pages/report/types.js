@@ -9,7 +9,9 @@
  * @typedef {Item & {sku: string, places: Region[]}} Question
  * @typedef {Item & {photo: number}} Retake
  * @typedef {{count: number, of: number, share: number}} Ratio
- * @typedef {{id?: string, shelf: {width: number, height: number} | null}} Photo
+ * @typedef {{id?: string, scene?: string, shelf: {width: number, height: number} | null}} Photo
+ * @typedef {{found: number, open: number, missing: number, of: number}} Stock Counts of must-stock products.
+ * @typedef {Stock & {unanswered: number, score_at_least: number | null}} Findings
  */
 
 /**
@@ -24,7 +26,10 @@
  * @property {Action[]} actions
  * @property {Question[]} questions
  * @property {Retake[]} retakes
- * @property {Record<string, Ratio | null> & {perfect_store: number | null}} figures
+ * @property {Record<string, Ratio | null> & {perfect_store: number | null, perfect_store_at_least?: number | null}} figures
+ * @property {{total: number, present: number, missing: number}} [must_stock]
+ * @property {{photographed: {scene: string}[]}} [sections]
+ * @property {string} [checked_as]
  * @property {{category: string, kind: string, name: string, facings: Ratio, target?: number, doubtful?: number, uncertain: boolean}[]} shares
  * @property {{name: string, sku: string, why: string, cause?: string}[]} not_checked
  * @property {{name: string, sku: string, why: string}[]} prices_not_checked

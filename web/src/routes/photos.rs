@@ -54,9 +54,12 @@ struct PhotoBytes(#[expect(dead_code, reason = "it only describes a body")] Vec<
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-struct Replacing {
+struct AboutPhoto {
     /// The id of an earlier photo of the visit that this one replaces.
     replaces: Option<String>,
+    /// What the photo shows. By default that of the replaced photo, or else the report decides.
+    #[param(pattern = "^(main|display|cooler)$")]
+    scene: Option<String>,
 }
 
 /// Add a photo to a visit
@@ -67,7 +70,7 @@ struct Replacing {
     params(
         ("id" = String, Path, description = "The visit's id"),
         ("photo" = String, Path, description = "Your own id of the photo: 1 to 64 bytes, without `/`"),
-        Replacing,
+        AboutPhoto,
     ),
     request_body(content(
         (PhotoBytes = "image/jpeg"),
@@ -84,13 +87,14 @@ struct Replacing {
 async fn put_photo(
     caller: Caller,
     Path((visit, photo)): Path<(String, String)>,
-    Query(Replacing { replaces }): Query<Replacing>,
+    Query(AboutPhoto { replaces, scene }): Query<AboutPhoto>,
     request: Request,
 ) -> Result<(StatusCode, Json<VisitPhoto>), Problem> {
     let mut add = v1::AddUploadRequest {
         visit,
         photo,
         replaces: replaces.unwrap_or_default(),
+        scene: scene.unwrap_or_default(),
         ..Default::default()
     };
     add.source = Some(if is_json(request.headers()) {
@@ -170,6 +174,7 @@ async fn store(
         visit: add.visit.clone(),
         photo: add.photo.clone(),
         replaces: add.replaces.clone(),
+        scene: add.scene.clone(),
         bytes: length
             .and_then(|value| value.to_str().ok()?.parse().ok())
             .unwrap_or(0),

@@ -1,5 +1,6 @@
-//! Opens, closes, reads and lists visits. `reports` has their reports and answers, `watch` their events.
+//! Opens, closes, moves, deletes, reads and lists visits. `reports` has their reports and answers, `watch` their events.
 
+use http::StatusCode;
 use rebound_api::text::text_opt;
 use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
@@ -17,7 +18,8 @@ mod watch;
 pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_visits))
-        .routes(routes!(open_visit, get_visit))
+        .routes(routes!(open_visit, get_visit, delete_visit))
+        .routes(routes!(move_visit))
         .routes(routes!(close_visit))
         .merge(reports::routes())
         .merge(watch::routes())
@@ -76,6 +78,49 @@ async fn get_visit(caller: Caller, Path(id): Path<String>) -> Result<Json<Visit>
     Ok(Json(caller.shelf().get_visit(request).await?.into_inner().into()))
 }
 
+/// Where a visit belongs.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct VisitStore {
+    /// The store's number in the catalogue.
+    store: String,
+}
+
+/// Moves a visit to another store.
+///
+/// Its report gets a new revision, and head office's facts follow. Safe to repeat. Needs the role `operator`.
+#[utoipa::path(put, path = "/v1/visits/{id}/store", tag = "visits", params(("id" = String, Path)),
+    request_body = VisitStore,
+    responses((status = 200, description = "The visit.", body = Visit),
+        (status = 409, description = "Somebody else has just moved it.")))]
+async fn move_visit(
+    caller: Caller,
+    Path(visit): Path<String>,
+    Json(VisitStore { store }): Json<VisitStore>,
+) -> Result<Json<Visit>, Problem> {
+    let request = v1::MoveVisitRequest {
+        timeout_us: 0,
+        visit,
+        store,
+    };
+    Ok(Json(
+        caller.shelf().move_visit(request).await?.into_inner().into(),
+    ))
+}
+
+/// Deletes a visit with its photos, reports, answers and facts.
+///
+/// Its id stays taken for 90 days. Safe to repeat. Needs the role `operator`.
+#[utoipa::path(delete, path = "/v1/visits/{id}", tag = "visits", params(("id" = String, Path)),
+    responses((status = 204, description = "The visit is deleted.")))]
+async fn delete_visit(caller: Caller, Path(visit): Path<String>) -> Result<StatusCode, Problem> {
+    caller
+        .shelf()
+        .delete_visit(v1::DeleteVisitRequest { timeout_us: 0, visit })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// What the client has sent.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -128,6 +173,8 @@ struct VisitFilter {
     to: Option<String>,
     /// List by date and time of opening, backwards. With dates, this order is much quicker.
     newest_first: Option<bool>,
+    /// Say which visits share a photo with another. A page then has at most 50 visits. Not for reps.
+    same_photos: Option<bool>,
 }
 
 /// Lists visits in the order of their ids, or the newest first.
@@ -148,6 +195,7 @@ async fn list_visits(
         limit: paging.limit(LIST_MAX)?,
         after: paging.cursor.unwrap_or_default(),
         newest_first: filter.newest_first.unwrap_or_default(),
+        same_photos: filter.same_photos.unwrap_or_default(),
         store: filter.store.unwrap_or_default(),
         rep: filter.rep.unwrap_or_default(),
         state: filter

@@ -13,6 +13,7 @@
 mod area;
 mod catalogue;
 mod cents;
+mod colour;
 mod describer;
 mod descriptor;
 mod digits;
@@ -169,7 +170,11 @@ impl Shelf {
                 objects[*pack].group = (group.len() > 1).then_some(number);
             }
         }
-        objects.extend(of(Class::Tag).chain(of(Class::Gap)).map(|each| each.object()));
+        objects.extend(of(Class::Tag).map(|tag| Object {
+            signal_colour: colour::is_signal(photo, tag.area),
+            ..tag.object()
+        }));
+        objects.extend(of(Class::Gap).map(|gap| gap.object()));
         let dropped = fit(&mut words, &mut objects, max_bytes.saturating_sub(DIGEST_BYTES));
         let mut result = json!({
             "kind": "objects", "objects": objects, "words": words, "dropped": dropped, "photo": Quality::of(photo),

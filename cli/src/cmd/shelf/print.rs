@@ -12,6 +12,9 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
     for warning in &report.warnings {
         out.line(&clean(&warning.text))?;
     }
+    for notice in report.language.texts().notices(report) {
+        out.line(&clean(&notice))?;
+    }
     out.line(&head(report))?;
     if !report.retakes.is_empty() {
         out.line("")?;
@@ -33,8 +36,15 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
         out.line("")?;
         out.table(&mut questions(report))?;
     }
-    if report.figures != Figures::default() {
+    let stock = report.stock();
+    if report.figures != Figures::default() || stock.total > 0 {
         out.line("")?;
+        if stock.total > 0 {
+            out.line(&format!(
+                "Must-stock products: {}.",
+                Language::English.texts().stock(stock)
+            ))?;
+        }
         out.table(&mut figures(report))?;
     }
     let doubts = doubts(report);
@@ -162,9 +172,28 @@ fn figures(report: &Report) -> Table {
         ("SHARE", Align::Right),
     ]);
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
+    let stock = report.stock();
+    let [least, most] = if stock.open() > 0 {
+        [", at least", ", at most"]
+    } else {
+        [""; 2]
+    };
+    let of_all = |count| {
+        (stock.total > 0).then(|| Ratio {
+            count,
+            of: stock.total,
+            share: f64::from(count) / f64::from(stock.total),
+        })
+    };
     for (name, ratio) in [
-        ("on-shelf availability", figures.availability),
-        ("out of stock", figures.out_of_stock),
+        (
+            format!("on-shelf availability{least}").as_str(),
+            of_all(stock.present),
+        ),
+        (
+            &format!("out of stock{most}"),
+            of_all(stock.total.saturating_sub(stock.present)),
+        ),
         ("prices as agreed", figures.price_compliance),
         ("prices read", figures.prices_read),
         ("planogram", figures.planogram_compliance),
@@ -175,8 +204,8 @@ fn figures(report: &Report) -> Table {
             table.row([name, &count.to_string(), &of.to_string(), &percent(share)]);
         }
     }
-    if let Some(score) = figures.perfect_store {
-        table.row(["perfect store", "", "", &percent(score)]);
+    if let Some(score) = report.score_at_least() {
+        table.row([&format!("perfect store{least}"), "", "", &percent(score)]);
     }
     table
 }
@@ -217,7 +246,7 @@ fn doubts(report: &Report) -> Vec<String> {
     if open > 0 {
         let questions = counted(open as u64, "open question");
         doubts.push(format!(
-            "Not in the figures: the products of {questions}. `rebound visit answer` takes yes or no."
+            "No score yet: {questions}. `rebound visit answer` takes yes or no."
         ));
     }
     for planogram in &report.planograms_not_checked {

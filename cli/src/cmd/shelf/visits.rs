@@ -1,4 +1,4 @@
-//! `rebound visit`: opens, fills, closes and lists visits. Start with [`visit`].
+//! `rebound visit`: opens, fills, closes, moves, deletes and lists visits. Start with [`visit`].
 
 use std::time::Duration;
 
@@ -9,11 +9,13 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Out, Table, clean, parse_duration};
 use rebound_core::limits::LIST_MAX;
-use rebound_core::state::visits::{ID_LABEL, STORE_LABEL, VISIT_LABEL};
+use rebound_core::state::visits::{ID_LABEL, SCENE_LABEL, STORE_LABEL, VISIT_LABEL};
 use rebound_proto::v1;
-use rebound_shelf::report::Language;
+use rebound_shelf::report::{Language, MustStockCounts};
+use rebound_shelf::visit::SceneKind;
 
 use super::answer;
+use crate::cmd::select::ask_yes_no;
 use crate::cmd::submit::visit::{date, label, replaces, today, warn};
 use crate::cmd::submit::{self, JobArgs};
 
@@ -33,6 +35,22 @@ pub enum VisitCommand {
     List(ListArgs),
     /// Record what the rep says about an action, or answers to a question
     Answer(answer::AnswerArgs),
+    /// Give a visit another store. Its report and head office's facts follow
+    Move {
+        /// The visit's name or id
+        visit: String,
+        /// The number of the right store in the catalogue
+        #[arg(long, value_name = "NUMBER")]
+        store: String,
+    },
+    /// Delete a visit with its photos, reports, answers and facts
+    Delete {
+        /// The visit's name or id
+        visit: String,
+        /// Do not ask
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// Options of `rebound visit open`.
@@ -67,6 +85,9 @@ pub struct AddArgs {
     /// The photos replace this earlier photo of the visit: its file name or its URI
     #[arg(long, value_name = "PHOTO")]
     replaces: Option<String>,
+    /// What the photos show [default: the main shelf, unless they show too little of it]
+    #[arg(long, value_parser = SceneKind::NAMED.map(SceneKind::name))]
+    scene: Option<String>,
 }
 
 /// Options of `rebound visit list`.
@@ -90,6 +111,9 @@ pub struct ListArgs {
     /// List by date and time of opening, backwards, and not by id
     #[arg(long)]
     newest_first: bool,
+    /// Say which visits share an uploaded photo with another
+    #[arg(long)]
+    same_photos: bool,
     /// Show visits that come after this one
     #[arg(long, value_name = "VISIT", default_value = "", hide_default_value = true)]
     after: String,
@@ -124,6 +148,25 @@ pub async fn visit(ctx: &mut Context, command: VisitCommand) -> Result<Exit, Fai
         }
         VisitCommand::List(args) => list(ctx, args).await?,
         VisitCommand::Answer(args) => answer::run(ctx, args).await?,
+        VisitCommand::Move { visit, store } => {
+            let id = find(ctx, visit).await?.id;
+            let moved = ctx.client().move_visit(&id, &store).await?;
+            show(ctx, moved)?;
+        }
+        VisitCommand::Delete { visit, yes } => {
+            let v1::Visit { id, store, date, .. } = find(ctx, visit).await?;
+            if !yes
+                && !ask_yes_no(&clean(&format!(
+                    "Delete visit {id} of {date} to store {store} for good?"
+                )))?
+            {
+                return Err(Failure::failed("nothing was deleted"));
+            }
+            ctx.client().delete_visit(&id).await?;
+            ctx.out.one(&serde_json::json!({"deleted": id}), |out, _| {
+                out.line(&clean(&format!("Visit {id} is deleted.")))
+            })?;
+        }
     }
     Ok(Exit::Ok)
 }
@@ -161,6 +204,7 @@ async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
         (VISIT_LABEL, visit.name),
         (ID_LABEL, visit.id),
         (STORE_LABEL, visit.store),
+        (SCENE_LABEL, args.scene.unwrap_or_default()),
     ];
     let known = known.iter().filter(|(_, value)| !value.is_empty());
     let labels = known.map(|(key, value)| label(key, value));
@@ -206,6 +250,7 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<(), Failure> {
         from: text(args.from),
         to: text(args.to),
         newest_first: args.newest_first,
+        same_photos: args.same_photos,
         ..Default::default()
     };
     let (mut views, mut after) = (Vec::new(), args.after);
@@ -244,7 +289,9 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
         ("STATE", Align::Left),
         ("SCORE", Align::Right),
         ("REPORT", Align::Right),
+        ("MUST-STOCK", Align::Left),
     ]);
+    let texts = Language::English.texts();
     for view in views {
         let cells = [
             Some(view.visit.clone()),
@@ -252,10 +299,29 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
             view.rep.clone(),
             view.date.clone(),
             Some(view.state.to_owned()),
-            view.score.map(|score| Language::English.texts().percent(score)),
+            view.findings
+                .map_or(view.score, |all| all.score_at_least)
+                .map(|score| texts.percent(score)),
             view.report.map(|revision| revision.to_string()),
+            view.findings.filter(|all| all.of > 0).map(|all| {
+                texts.stock(MustStockCounts {
+                    total: all.of,
+                    present: all.found,
+                    missing: all.missing,
+                    asked: 0,
+                    not_checked: all.open,
+                })
+            }),
         ];
         table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
     }
-    out.table(&mut table)
+    out.table(&mut table)?;
+    for view in views.iter().filter(|view| !view.same_photos.is_empty()) {
+        out.line(&clean(&format!(
+            "Visit {} shares a photo with {}.",
+            view.visit,
+            view.same_photos.join(", ")
+        )))?;
+    }
+    Ok(())
 }

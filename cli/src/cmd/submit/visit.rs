@@ -9,11 +9,11 @@ use rebound_console::exit::Failure;
 use rebound_console::output::clean;
 use rebound_core::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use rebound_core::state::visits::{
-    DATE_LABEL, REP_LABEL, REPLACES_LABEL, STORE_LABEL, TODAY_LABEL, VISIT_LABEL, parse_date,
+    DATE_LABEL, REP_LABEL, REPLACES_LABEL, SCENE_LABEL, STORE_LABEL, TODAY_LABEL, VISIT_LABEL, parse_date,
 };
 use rebound_proto::v1::{self, Label};
 use rebound_shelf::report::Report;
-use rebound_shelf::visit::short_name;
+use rebound_shelf::visit::{SceneKind, short_name};
 
 use crate::spec::{self, ValueError};
 
@@ -36,6 +36,9 @@ pub struct VisitArgs {
     /// The photos replace this earlier photo of the visit: its file name or its URI
     #[arg(long, value_name = "PHOTO", requires = "visit")]
     replaces: Option<String>,
+    /// What the photos show [default: the main shelf, unless they show too little of it]
+    #[arg(long, value_parser = SceneKind::NAMED.map(SceneKind::name), requires = "visit")]
+    scene: Option<String>,
 }
 
 impl VisitArgs {
@@ -45,6 +48,7 @@ impl VisitArgs {
             (VISIT_LABEL, self.visit),
             (STORE_LABEL, self.store),
             (REP_LABEL, self.rep),
+            (SCENE_LABEL, self.scene),
             (DATE_LABEL, self.date.map(|date| date.to_string())),
         ];
         let given = all

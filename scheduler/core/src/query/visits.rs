@@ -1,5 +1,7 @@
 //! Reads of visits to stores.
 
+use std::collections::BTreeSet;
+
 use jiff::civil::Date;
 
 use super::jobs::JobView;
@@ -9,7 +11,9 @@ use crate::reply::CommandError;
 use crate::state::State;
 use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::documents::Document;
-use crate::state::work::visits::{CATALOGUE, EARLIER_MAX, REPORT, Visit, VisitRef, VisitState, scans_before};
+use crate::state::work::visits::{
+    CATALOGUE, EARLIER_MAX, REPORT, Visit, VisitRef, VisitState, scans_before, scans_of_photos,
+};
 use crate::types::{EntryId, EnvId, Time};
 use crate::version::{IDS, VISITS};
 
@@ -32,12 +36,17 @@ pub struct VisitRow {
     pub held_until: Option<Time>,
     /// The number of its newest report; 0: there is none.
     pub report: u64,
+    /// The note of that report's document.
+    pub report_note: String,
+    /// True if that report lacks the rep's latest answers.
+    pub has_newer_answers: bool,
 }
 
 impl VisitRow {
     pub(super) fn new(state: &State, env: EnvId, id: &str, record: Visit) -> VisitRow {
         let live = || state.live_visit_jobs(env, id);
         let is_held = |_: &Time| live().any(|job| state.held_until(job.spec).is_some());
+        let report = state.visit_report(env, id);
         VisitRow {
             id: id.to_owned(),
             address: state.visit_address(env, id, &record),
@@ -45,7 +54,9 @@ impl VisitRow {
             state: state.visit_state(env, id, &record),
             live_jobs: live().count() as u64,
             held_until: state.holds_until(env).filter(is_held),
-            report: state.visit_report(env, id).map_or(0, |(number, _)| number),
+            report: report.map_or(0, |(number, _)| number),
+            report_note: report.map(|(_, one)| one.note.clone()).unwrap_or_default(),
+            has_newer_answers: report.is_some_and(|(_, one)| one.basis < state.visit_answered(env, id)),
             record,
         }
     }
@@ -69,6 +80,8 @@ pub struct VisitView {
     pub recogniser: String,
     /// False while the cluster runs below version [`VISITS`], and stores no records.
     pub is_recorded: bool,
+    /// The version at which the cluster runs.
+    pub cluster_version: u16,
     /// True if the core waits for the next revision of the report, or for the summary of the newest.
     pub is_due: bool,
     /// The last entry that this view covers.
@@ -123,6 +136,7 @@ impl Query for GetVisit {
             version: state.visit_version(env, &id, &record),
             recogniser: state.visit_recogniser(env, &record).to_owned(),
             is_recorded: state.version() >= VISITS,
+            cluster_version: state.version(),
             is_due: state.visits.is_due(&(env, id.clone())),
             covers: state.last_id(),
             changed: state.visit_changed(env, &id, &record),
@@ -166,6 +180,24 @@ impl Query for GetVisitBefore {
     fn run(&self, cx: &Context<'_>) -> Result<Option<String>, CommandError> {
         let before = cx.env().and_then(|env| cx.state.visit_before(env, &self.id));
         Ok(before.map(str::to_owned))
+    }
+}
+
+/// The ids of the first few visits with each of these [`Visit::photo_hashes`].
+#[derive(Clone, Debug)]
+pub struct GetVisitsWithPhotos(pub Vec<u64>);
+
+impl Query for GetVisitsWithPhotos {
+    type Output = BTreeSet<String>;
+
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup> {
+        Take::Heads.of(scans_of_photos(cx.env_with_past()?, &self.0))
+    }
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
+        let scans = cx.env().into_iter().flat_map(|env| scans_of_photos(env, &self.0));
+        let listed = scans.flat_map(|scan| cx.state.visits.listed(scan));
+        Ok(listed.map(|(_, id)| id.to_owned()).collect())
     }
 }
 

@@ -28,6 +28,7 @@ impl Replica {
             _ if matches!(command, Command::SetSigningKey { .. }) => "it has links for browsers",
             _ if matches!(command, Command::Roll(_)) => "it can roll its servers",
             VISITS => "visits can be opened and closed",
+            _ if matches!(command, Command::Visit(_)) => "visits can be moved and deleted",
             _ => "it takes this request",
         };
         self.must_run_at(command.since(), feature)?;

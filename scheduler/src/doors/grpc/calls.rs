@@ -78,6 +78,8 @@ pass_on! {
     open_visit(OpenVisitRequest) -> VisitReply;
     add_photos(AddPhotosRequest) -> OpenReply;
     close_visit(CloseVisitRequest) -> VisitReply;
+    move_visit(MoveVisitRequest) -> VisitReply;
+    delete_visit(DeleteVisitRequest) -> DeleteVisitReply;
     get_visit(GetVisitRequest) -> VisitReply;
     visits(VisitsRequest) -> VisitsReply;
     report(ReportRequest) -> ReportReply;
@@ -182,6 +184,7 @@ pass_on! {
     v1::insight_server::Insight => Insight;
     view(InsightViewRequest) -> InsightViewReply;
     days(InsightDaysRequest) -> InsightDaysReply;
+    unvisited(UnvisitedRequest) -> UnvisitedReply;
     rebuild(RebuildInsightRequest) -> RebuildInsightReply;
     invent(InventVisitsRequest) -> InventVisitsReply;
 }

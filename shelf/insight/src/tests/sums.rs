@@ -6,6 +6,7 @@ use jiff::ToSpan as _;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
+use crate::counted::Pass;
 use crate::tables::{Cell, FIRST_WORDS, Kind};
 
 const FIRST: Date = date(2026, 10, 24);
@@ -74,10 +75,11 @@ impl History {
                 let cells = table.columns().iter().map(|column| match column {
                     ("status", _) => Cell::Text(self.pick(&FIRST_WORDS[1..5])),
                     ("answer", _) => Cell::Text(self.pick(&FIRST_WORDS[4..])),
+                    ("scene", _) => Cell::Text(self.pick(&["", "main", "display", "cooler", "other"])),
                     ("visit" | "store", _) => Cell::Text(self.pick(&["", "a", "b", "c", "d", "e"])),
                     (_, Kind::Text) => Cell::Text(self.pick(&["", "a", "b"])),
                     (_, Kind::Flag) => Cell::of(self.draw(2)),
-                    (_, Kind::Count) => Cell::of(self.draw(5)),
+                    (_, Kind::Count | Kind::MaybeCount) => Cell::of(self.draw(5)),
                     (_, Kind::Scaled(_)) => Cell::Number(self.pick(&[0, 1, 100, 129, 5_000, 20_000])),
                 });
                 builder.row(table, &Vec::from_iter(cells));
@@ -123,8 +125,8 @@ impl History {
     }
 
     fn add_days(&self, scan: &mut Scan, span: &Span) {
-        for (date, day) in &span.days {
-            scan.add(*date, &Day::open(&self.content(day)).unwrap()).unwrap();
+        for (step, day) in span.steps() {
+            scan.add(step, &Day::open(&self.content(&day)).unwrap()).unwrap();
         }
     }
 
@@ -145,8 +147,10 @@ impl History {
     fn check(&self, view: View, query: &Value) -> Vec<String> {
         let new = || Scan::new(view, serde_json::from_value(query.clone()).unwrap(), TODAY).unwrap();
         let (mut plain, mut quick, mut used) = (new(), new(), Vec::new());
-        for (date, day) in self.days.range(plain.days()).rev() {
-            plain.add(*date, &Day::open(&self.content(day)).unwrap()).unwrap();
+        let mut without_sums = self.days.clone();
+        without_sums.values_mut().for_each(|day| day.sums.clear());
+        for span in plain.spans(&without_sums) {
+            self.add_days(&mut plain, &span);
         }
         for span in quick.spans(&self.days) {
             match span.sums_for(&quick) {
@@ -164,13 +168,14 @@ impl History {
         ];
         names.extend((view == View::Prices).then_some("currency"));
         names.extend((view == View::Execution).then_some("task"));
+        names.extend((view == View::Share).then_some("scene"));
         let by = BTreeSet::from_iter((0..self.draw(4)).map(|_| self.pick(&names)));
         let from = self.date();
         let mut query = json!({"by": Vec::from_iter(by).join(","), "from": from, "to": self.date().max(from),
             "period": self.pick(&["week", "month", "week", "month", "all"]),
             "own": self.pick(&[None, None, Some(true), Some(false)])});
         for _ in 0..self.draw(3) {
-            query[self.pick(&names)] = json!(self.pick(&["", "a", "b", "nowhere"]));
+            query[self.pick(&names)] = json!(self.pick(&["", "a", "b", "main"]));
         }
         query
     }
@@ -204,7 +209,8 @@ fn the_main_groupings_read_no_day_of_a_period_that_has_ended() {
             "category,brand",
             "product,region",
         ] {
-            for (period, periods) in [("month", 2), ("week", 3)] {
+            // The last file is that of the comparison.
+            for (period, periods) in [("month", 3), ("week", 4)] {
                 assert_eq!(
                     history.check(view, &json!({"by": by, "period": period})).len(),
                     periods
@@ -250,9 +256,10 @@ fn too_many_prices_are_not_stored_and_still_have_their_median() {
             .0
             .iter_mut()
             .for_each(|words| _ = words.code(""));
-        let period = scan.go_to(span.first);
+        let period = scan.go_to(span.first, Pass::All);
         let at = scan.groups.start(crate::groups::Key {
             period,
+            pass: Pass::All,
             codes: Default::default(),
         });
         (0..=most)
@@ -271,7 +278,10 @@ fn too_many_prices_are_not_stored_and_still_have_their_median() {
 #[test]
 fn another_way_to_count_needs_another_version() {
     let history = History::new(1);
-    let listed = history.days.values().flat_map(|day| day.sums.values());
+    let listed = history
+        .days
+        .values()
+        .flat_map(|day| day.sums.values().chain(day.comparisons.values()));
     let digests = listed.flat_map(|sums| sums.files.iter().flatten());
     let content = digests.flat_map(|digest| zstd::decode_all(&history.files[digest][16..]).unwrap());
     assert_eq!(

@@ -147,6 +147,9 @@ impl Facts {
     async fn take_in(&self, environment: &str, oldest: Date) -> Result<(), ApiError> {
         let _writing = self.writing.lock().await;
         let (backlog, mut known) = (self.backlog(environment).await?, None);
+        for (date, visits) in &backlog.deleted {
+            self.remove(environment, *date, visits).await?;
+        }
         for batch in backlog.reports.chunks(BATCH) {
             let (mut builders, mut done) = (BTreeMap::<Date, Builder>::new(), 0);
             for (id, visit) in batch {
@@ -165,7 +168,49 @@ impl Facts {
             self.set_progress(environment, done).await?;
             metrics::counter!("rebound_insight_visits_total").increment(visits);
         }
+        if !backlog.deleted.is_empty() {
+            self.set_progress(environment, backlog.covers.min(backlog.last))
+                .await?;
+        }
         Ok(())
+    }
+
+    /// Writes the day's files that have one of these visits again, without it.
+    async fn remove(&self, environment: &str, date: Date, visits: &[String]) -> Result<(), ApiError> {
+        let (day, mut files) = (self.day(environment, date).await?, Vec::new());
+        for stored in &day.files {
+            let content = match self.fetch(environment, date, std::slice::from_ref(stored)).await {
+                // A rebuild follows a loss, and removes the visit again.
+                Err(lost) if lost.code == ErrorCode::NotFound => Vec::new(),
+                content => content?,
+            };
+            let visits = visits.to_vec();
+            let rest = self.compute(move || {
+                let mut file = Day::open(&content)?;
+                file.remove(&visits)?.then(|| file.merge()).transpose()
+            });
+            let Some(rest) = rest.await? else {
+                files.push(stored.clone());
+                continue;
+            };
+            for file in rest {
+                files.push(self.put(environment, file).await?);
+            }
+        }
+        if files == day.files {
+            return Ok(());
+        }
+        if files.is_empty() {
+            // The day stays listed, so that empty tables replace its copy in the bucket and in exports.
+            let empty = self.compute(|| Builder::default().finish()).await?;
+            files.push(self.put(environment, empty).await?);
+        }
+        let day = DayFiles {
+            files,
+            copied: false,
+            ..day
+        };
+        Ok(self.set_days(environment, [(date, day)].into()).await?)
     }
 
     /// A visit's newest report, with its assortment; `None` if it was deleted meanwhile, or cannot be read.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join;
 use futures_util::{StreamExt as _, stream};
 use jiff::civil::Date;
-use rebound_insight::{Day, DayFiles, Days, Scan, Span};
+use rebound_insight::{Day, DayFiles, Days, Scan, Span, Step};
 use rebound_service::ApiError;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -60,7 +60,7 @@ impl Facts {
             if span.is_due(today, digest.as_slice()) {
                 self.want_sums(environment, digest).await;
             }
-            waiting.extend_from_slice(&span.days);
+            waiting.extend(span.steps());
         }
         self.add_days(environment, scan, waiting, turn).await
     }
@@ -69,21 +69,21 @@ impl Facts {
         &self,
         environment: &str,
         mut scan: Scan,
-        days: Vec<(Date, DayFiles)>,
+        days: Vec<(Step, DayFiles)>,
         turn: &Turn,
     ) -> Result<Scan, ApiError> {
-        let fetch = |(date, day): (Date, DayFiles)| async move {
-            self.fetch(environment, date, &day.all())
+        let fetch = |(step, day): (Step, DayFiles)| async move {
+            self.fetch(environment, step.date, &day.all())
                 .await
-                .map(|files| (date, files))
+                .map(|files| (step, files))
         };
         let mut fetched = stream::iter(days).map(fetch).buffered(AHEAD).boxed();
         let mut next = fetched.next().await;
         while let Some(day) = next {
-            let ((date, files), turn) = (day?, turn.clone());
+            let ((step, files), turn) = (day?, turn.clone());
             let add = move || {
                 let _turn = turn;
-                scan.add(date, &Day::open(&files)?).map(|()| scan)
+                scan.add(step, &Day::open(&files)?).map(|()| scan)
             };
             let (added, following) = join(self.compute(add), fetched.next()).await;
             (scan, next) = (added?, following);

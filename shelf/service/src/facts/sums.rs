@@ -76,9 +76,9 @@ impl Facts {
         span: Arc<Span>,
         mut scan: Scan,
     ) -> Result<Option<String>, ApiError> {
-        for (date, day) in span.days.clone() {
-            let files = self.fetch(environment, date, &day.all()).await?;
-            let add = move || match scan.add(date, &Day::open(&files)?) {
+        for (step, day) in span.steps() {
+            let files = self.fetch(environment, step.date, &day.all()).await?;
+            let add = move || match scan.add(step, &Day::open(&files)?) {
                 _ if scan.is_too_large_to_store() => Ok(None),
                 added => added.map(|()| Some(scan)),
             };

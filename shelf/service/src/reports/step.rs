@@ -25,6 +25,7 @@ pub struct Situation {
     pub has_photos: bool,
     pub lacks_results: bool,
     pub was_closed: bool,
+    pub was_moved: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -51,7 +52,7 @@ pub enum Then {
 }
 
 impl Situation {
-    /// Leaves out `lacks_results` and `was_closed`, which only the content of the stored report tells.
+    /// Leaves out `lacks_results`, `was_closed` and `was_moved`, which only the content of the stored report tells.
     pub fn of(view: &VisitView, refresh: bool) -> Situation {
         let stored = view.report.as_ref();
         let made_from = stored.map(|one| serde_json::from_str::<MadeFrom>(&one.note).unwrap_or_default());
@@ -83,8 +84,9 @@ pub fn next_step(now: &Situation) -> Step {
     let Some(used) = now.used else {
         return computed(now.newest, Then::Store);
     };
-    // A report that was made without a catalogue says nothing worth keeping.
-    let wants_newest = used != now.newest && (now.refresh || used == 0) && !now.lacks_results;
+    // A report that was made without a catalogue says nothing worth keeping. An old catalogue may lack a new store.
+    let wants_newest =
+        used != now.newest && (now.refresh || used == 0 || now.was_moved) && !now.lacks_results;
     let must_store = now.is_finished && (now.is_outdated || wants_newest || now.refresh || !now.is_recorded);
     let then = if must_store { Then::Store } else { Then::Show };
     if now.refresh && now.lacks_results {
@@ -128,6 +130,7 @@ mod tests {
                 "answers" => now.has_answers = true,
                 "photos" => now.has_photos = true,
                 "closed" => now.was_closed = true,
+                "moved" => now.was_moved = true,
                 other => panic!("unknown word {other}"),
             }
         }
@@ -159,6 +162,9 @@ mod tests {
             (Some(1), "catalogue-gone photos due", Compute(2, Store)),
             (Some(1), "catalogue-gone closed due", Compute(2, Store)),
             (Some(1), "catalogue-gone refresh", Compute(2, Store)),
+            (Some(1), "moved due", Compute(2, Store)),
+            (Some(2), "moved due", Compute(2, Store)),
+            (Some(1), "moved due results-gone", Amend(Store)),
             // Nothing is computed from a part of the results.
             (Some(0), "results-gone", Keep),
             (Some(2), "results-gone refresh", Refuse),

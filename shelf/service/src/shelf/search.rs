@@ -16,20 +16,54 @@ pub(super) async fn stores(
     request: v1::SearchRequest,
 ) -> Result<v1::StoresReply, ApiError> {
     search(service, call, request, |catalogue, request| {
-        let (found, next) = page(&catalogue.stores, request, |one: &Store| {
-            [&one.store, &one.name, &one.chain, &one.sales_region]
-        });
-        let stores = found.into_iter().map(|one| v1::CatalogueStore {
-            store: one.store.clone(),
-            name: one.name.clone(),
-            chain: one.chain.clone(),
-            channel: one.channel.clone(),
-            region: one.sales_region.clone(),
-        });
-        let stores = stores.collect();
-        v1::StoresReply { stores, next }
+        store_page(stores_matching(catalogue, request), request)
     })
     .await
+}
+
+/// The stores on all pages of a search.
+pub(crate) fn stores_matching<'a>(
+    catalogue: &'a Catalogue,
+    request: &v1::SearchRequest,
+) -> impl Iterator<Item = &'a Store> {
+    let (search, rep) = (request.search.to_lowercase(), request.rep.to_lowercase());
+    catalogue.stores.iter().filter(move |one| {
+        (rep.is_empty() || one.rep.to_lowercase() == rep)
+            && has_words(
+                [
+                    &one.store,
+                    &one.name,
+                    &one.chain,
+                    &one.sales_region,
+                    &one.address,
+                    &one.city,
+                ],
+                &search,
+            )
+    })
+}
+
+pub(crate) fn store_page<'a>(
+    stores: impl Iterator<Item = &'a Store>,
+    request: &v1::SearchRequest,
+) -> v1::StoresReply {
+    let (found, next) = page(
+        stores.skip_while(|one| one.store <= request.after),
+        request.limit,
+        |one| &one.store,
+    );
+    let stores = found.into_iter().map(|one| v1::CatalogueStore {
+        store: one.store.clone(),
+        name: one.name.clone(),
+        chain: one.chain.clone(),
+        channel: one.channel.clone(),
+        region: one.sales_region.clone(),
+        rep: one.rep.clone(),
+        address: one.address.clone(),
+        city: one.city.clone(),
+    });
+    let stores = stores.collect();
+    v1::StoresReply { stores, next }
 }
 
 pub(super) async fn products(
@@ -38,16 +72,22 @@ pub(super) async fn products(
     request: v1::SearchRequest,
 ) -> Result<v1::ProductsReply, ApiError> {
     search(service, call, request, |catalogue, request| {
-        let (found, next) = page(&catalogue.products, request, |one: &Product| {
-            [
-                &one.sku,
-                &one.gtin,
-                &one.name,
-                &one.brand,
-                &one.category,
-                &one.size,
-            ]
-        });
+        let (all, search) = (&catalogue.products, request.search.to_lowercase());
+        let later = all[all.partition_point(|one| one.sku <= request.after)..].iter();
+        let matches = |one: &&Product| {
+            has_words(
+                [
+                    &one.sku,
+                    &one.gtin,
+                    &one.name,
+                    &one.brand,
+                    &one.category,
+                    &one.size,
+                ],
+                &search,
+            )
+        };
+        let (found, next) = page(later.filter(matches), request.limit, |one| &one.sku);
         let products = found.into_iter().map(product).collect();
         v1::ProductsReply { products, next }
     })
@@ -69,11 +109,11 @@ pub(super) fn product(one: &Product) -> v1::CatalogueProduct {
 }
 
 /// Runs `find` over the newest catalogue, on a thread that may block.
-async fn search<R: Send + 'static>(
+pub(crate) async fn search<R: Send + 'static>(
     service: &ShelfService,
     call: &CallContext,
     request: v1::SearchRequest,
-    find: fn(&Catalogue, &v1::SearchRequest) -> R,
+    find: impl FnOnce(&Catalogue, &v1::SearchRequest) -> R + Send + 'static,
 ) -> Result<R, ApiError> {
     if request.search.len() > SEARCH_BYTES_MAX {
         let why = format!("must have at most {SEARCH_BYTES_MAX} bytes");
@@ -84,28 +124,24 @@ async fn search<R: Send + 'static>(
     Ok(found.await?)
 }
 
-/// The items whose `texts` have all words of the search, and `after` for the next page. The first text is the number by
-/// which `items` is sorted.
-fn page<'a, T, const N: usize>(
-    items: &'a [T],
-    request: &v1::SearchRequest,
-    texts: fn(&T) -> [&String; N],
-) -> (Vec<&'a T>, String) {
-    let search = request.search.to_lowercase();
-    let matches = |item: &&T| {
-        let text = texts(item).map(String::as_str).join(" ").to_lowercase();
+/// True if the texts have all words of a search in lower case.
+fn has_words<const N: usize>(texts: [&String; N], search: &str) -> bool {
+    search.is_empty() || {
+        let text = texts.map(String::as_str).join(" ").to_lowercase();
         search.split_whitespace().all(|word| text.contains(word))
-    };
-    let size = match request.limit {
-        0 => LIST_MAX,
-        limit => limit.min(LIST_MAX),
-    };
-    let first = items.partition_point(|item| *texts(item)[0] <= request.after);
-    let mut all = items[first..].iter().filter(matches);
-    let found: Vec<&T> = all.by_ref().take(size as usize).collect();
-    let last = all.next().and(found.last());
-    let next = last.map(|item| texts(item)[0].clone()).unwrap_or_default();
-    (found, next)
+    }
+}
+
+/// The first items, and `after` for the next page.
+fn page<'a, T>(
+    mut items: impl Iterator<Item = &'a T>,
+    limit: u32,
+    number: fn(&T) -> &String,
+) -> (Vec<&'a T>, String) {
+    let size = if limit == 0 { LIST_MAX } else { limit.min(LIST_MAX) };
+    let found: Vec<&T> = items.by_ref().take(size as usize).collect();
+    let next = items.next().and(found.last()).map(|last| number(last).clone());
+    (found, next.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -120,14 +156,19 @@ mod tests {
                 name: name.into(),
                 ..Store::default()
             });
+        let catalogue = Catalogue {
+            stores: stores.into(),
+            ..Catalogue::default()
+        };
         let find = |search: &str, after: &str, limit| {
             let request = v1::SearchRequest {
                 search: search.into(),
                 after: after.into(),
                 limit,
-                timeout_us: 0,
+                ..Default::default()
             };
-            let (found, next) = page(&stores, &request, |one: &Store| [&one.store, &one.name]);
+            let v1::StoresReply { stores: found, next } =
+                store_page(stores_matching(&catalogue, &request), &request);
             let found: String = found.iter().map(|one| one.store.as_str()).collect();
             [found, next]
         };

@@ -1,25 +1,34 @@
 //! The calls that open, fill, close and list visits.
 
+use futures_util::future::try_join_all;
 use jiff::civil::Date;
 use rebound_core::codec::client;
 use rebound_core::command::Open;
 use rebound_core::limits::{NAME_BYTES_MAX, VISIT_IDLE, VISITS_SCANNED_MAX};
-use rebound_core::query::{IsConfined, ListVisits, VisitRow, VisitView, WatchVisit};
+use rebound_core::query::{GetVisitsWithPhotos, IsConfined, ListVisits, VisitRow, VisitView, WatchVisit};
 use rebound_core::reply::CommandError;
 use rebound_core::state::visits::{
-    ID_LABEL, OpenVisit, REPLACES_LABEL, STORE_LABEL, VISIT_LABEL, VisitCommand, VisitRef, VisitState,
-    parse_date,
+    ID_LABEL, OpenVisit, REPLACES_LABEL, SCENE_LABEL, STORE_LABEL, VISIT_LABEL, VisitCommand, VisitRef,
+    VisitState, parse_date,
 };
 use rebound_core::types::JobId;
+use rebound_core::version::SUPERVISION;
 use rebound_proto::v1;
 use rebound_service::documents::unless_damaged;
 use rebound_service::jobs::open_job;
 use rebound_service::{ApiError, CallContext, ErrorCode};
+use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::report::is_unknown_store;
-use rebound_shelf::visit::short_name;
+use rebound_shelf::visit::{SceneKind, short_name};
 
-use crate::reports::FULL_SCORE;
+use crate::reports::{FULL_SCORE, Findings};
 use crate::service::ShelfService;
+
+/// Most visits on a page with `same_photos`, and most that one visit names there.
+const COMPARED_VISITS_MAX: usize = 50;
+const SAME_PHOTOS_MAX: usize = 10;
+/// For how many visits of a page the findings are computed with answers that no revision has yet.
+const FRESH_FINDINGS_MAX: usize = 16;
 
 pub(super) async fn open_visit(
     service: &ShelfService,
@@ -106,8 +115,21 @@ pub(crate) async fn check_photos_of_rep(
     Ok(())
 }
 
+/// Checks the scene that a caller names for a photo; empty: none.
+pub(crate) fn check_scene(view: &VisitView, scene: &str) -> Result<(), ApiError> {
+    match SceneKind::named(scene) {
+        None if !scene.is_empty() => Err(ApiError::invalid("scene", "must be main, display or cooler")),
+        Some(_) if view.cluster_version < SUPERVISION => Err(ApiError::invalid(
+            "scene",
+            format!("needs cluster version {SUPERVISION}; finalize the upgrade"),
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// The job that reads these photos of a visit.
 pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> Result<Open, ApiError> {
+    check_scene(view, &request.scene)?;
     let VisitRow { id, record, .. } = view.row.clone();
     let mut spec = request.spec.unwrap_or_default();
     if spec.recogniser.is_empty() {
@@ -124,6 +146,7 @@ pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> R
         (VISIT_LABEL, record.name),
         (ID_LABEL, id),
         (STORE_LABEL, record.store),
+        (SCENE_LABEL, request.scene),
         (
             REPLACES_LABEL,
             short_name(&request.replaces, NAME_BYTES_MAX).to_owned(),
@@ -231,18 +254,50 @@ pub(super) async fn visits(
         from: date("from", &request.from)?,
         to: date("to", &request.to)?,
     };
+    if request.same_photos {
+        if call.rep().is_some() {
+            return Err(ApiError::denied("same_photos: a rep sees only her own visits"));
+        }
+        query.limit = query.size().min(COMPARED_VISITS_MAX) as u32;
+    }
     // The core looks at few past visits at a time.
-    let (size, mut scanned, mut visits) = (query.size(), 0, Vec::new());
-    loop {
+    let (size, mut scanned, mut rows) = (query.size(), 0, Vec::new());
+    let next = loop {
         let page = service.view(call, request.timeout_us, query.clone()).await?;
-        visits.extend(page.visits.into_iter().map(message));
+        rows.extend(page.visits);
         scanned += page.scanned;
         let next = page.next.unwrap_or_default();
-        if next.is_empty() || visits.len() == size || scanned >= VISITS_SCANNED_MAX {
-            return Ok(v1::VisitsReply { visits, next });
+        if next.is_empty() || rows.len() == size || scanned >= VISITS_SCANNED_MAX {
+            break next;
         }
-        (query.after, query.limit) = (next, (size - visits.len()) as u32);
-    }
+        (query.after, query.limit) = (next, (size - rows.len()) as u32);
+    };
+    // Only the leader has names and newer answers. A list that may be stale does without them.
+    let index = service
+        .catalogues
+        .newest_index(call.environment())
+        .await
+        .unwrap_or_default();
+    let mut fresh = 0..FRESH_FINDINGS_MAX;
+    let visits = Vec::from_iter(rows.into_iter().map(|mut row| {
+        let (is_fresh, catalogue) = (row.has_newer_answers && fresh.next().is_some(), index.catalogue());
+        async move {
+            let photos = GetVisitsWithPhotos(std::mem::take(&mut row.record.photo_hashes));
+            let mut visit = message(row, catalogue);
+            if is_fresh && let Ok(findings) = service.reports.findings(call.environment(), &visit.id).await {
+                visit.findings = Some(findings.into());
+            }
+            if request.same_photos && !photos.0.is_empty() {
+                let all = service.view(call, request.timeout_us, photos).await?.into_iter();
+                visit.same_photos = all.filter(|id| *id != visit.id).take(SAME_PHOTOS_MAX).collect();
+            }
+            Ok::<_, ApiError>(visit)
+        }
+    }));
+    Ok(v1::VisitsReply {
+        visits: try_join_all(visits).await?,
+        next,
+    })
 }
 
 /// The visit that the fields `visit` and `by_id` of a request name.
@@ -255,7 +310,7 @@ pub(super) fn reference(visit: String, by_id: bool) -> VisitRef {
 }
 
 /// Runs a command on a visit, and answers with the visit after it.
-async fn change(
+pub(super) async fn change(
     service: &ShelfService,
     call: &CallContext,
     timeout_us: u64,
@@ -289,11 +344,11 @@ async fn reply(
         version: view.version,
         photos: view.photos(),
         recogniser: view.recogniser,
-        visit: Some(message(view.row)),
+        visit: Some(message(view.row, index.catalogue())),
     })
 }
 
-fn message(row: VisitRow) -> v1::Visit {
+fn message(row: VisitRow, catalogue: &Catalogue) -> v1::Visit {
     let state = match row.state {
         VisitState::Open => v1::VisitState::Open,
         VisitState::Working => v1::VisitState::Working,
@@ -301,6 +356,12 @@ fn message(row: VisitRow) -> v1::Visit {
         VisitState::Partial => v1::VisitState::Partial,
     };
     v1::Visit {
+        store_name: catalogue
+            .store(&row.record.store)
+            .map(|one| one.name.clone())
+            .unwrap_or_default(),
+        findings: Findings::in_note(&row.report_note).map(Into::into),
+        same_photos: Vec::new(),
         visit: row.address,
         id: row.id,
         state: state.into(),
@@ -320,7 +381,7 @@ fn unless_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-fn date(field: &'static str, text: &str) -> Result<Option<Date>, ApiError> {
+pub(crate) fn date(field: &'static str, text: &str) -> Result<Option<Date>, ApiError> {
     if text.is_empty() {
         return Ok(None);
     }

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use rebound_core::query::{GetResults, GetVisitPhotos, PhotoView, TaskState, VisitView};
-use rebound_core::state::uploads::Presence;
+use rebound_core::state::uploads::{PHOTO_LABEL, Presence};
+use rebound_core::state::visits::{SCENE_LABEL, label};
 use rebound_core::types::JobId;
 use rebound_proto::v1;
 use rebound_proto::v1::visit_photo::State;
@@ -79,11 +80,22 @@ pub(super) async fn of(
             expires_at_us: one.expires.map_or(0, |at| at.0),
             replaces: one.photo.sent.replaces.clone(),
             faults: faults.iter().filter_map(spelling).collect(),
+            scene: scene(view, &one.photo.sent.id),
             reason: reasons.join(", "),
             error,
         });
     }
     Ok(photos)
+}
+
+/// The scene of the photo with this id; empty: none was named.
+pub(super) fn scene(view: &VisitView, photo: &str) -> String {
+    let mut all = view.jobs.iter().map(|job| &job.job.labels);
+    let labels = all.find(|labels| label(labels, PHOTO_LABEL) == Some(photo));
+    labels
+        .and_then(|labels| label(labels, SCENE_LABEL))
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// The id of the photo whose place this one takes, or will when it is read.

@@ -61,6 +61,9 @@ fn catalogue(random: &mut SmallRng) -> Catalogue {
             channel: text(random, &["", "kiosk"]),
             sales_region: text(random, &["", "North"]),
             store_group: text(random, &["Large", "Small"]),
+            rep: text(random, &["", "rep-1"]),
+            address: text(random, &["", "Quay 1, rear"]),
+            city: text(random, &["", "Ulm"]),
             planograms: Vec::from_iter(random.random_bool(0.5).then(|| "Dairy; 2 m".to_owned())),
         });
     }
@@ -263,6 +266,9 @@ fn name(field: &str, in_cents: bool, random: &mut SmallRng) -> String {
         "chain" => &["Retailer", "Enseigne"],
         "store_group" => &["Cluster"],
         "sales_region" => &["Region"],
+        "rep" => &["Sales rep", "Außendienst"],
+        "address" => &["Straße"],
+        "city" => &["Ort"],
         "price" => &["RRP", "VK-Preis", "Promo price"],
         "from" => &["Effective from", "gültig ab"],
         "to" => &["End date", "Hasta"],

@@ -224,6 +224,16 @@ fn everything() -> Report {
     };
     report.prices_not_checked = whys.map(price).into();
     report.sales_region = "North".into();
+    report.checked_as = Some("8".into());
+    report.prices[0].offer = true;
+    report.shelves[0].scene = Some(SceneKind::Other);
+    let section = |scene| Section {
+        scene,
+        facings: [("oat".into(), 2)].into(),
+        shares: report.shares.clone(),
+        ..report.sections.photographed[0].clone()
+    };
+    report.sections.left_out = SceneKind::NAMED.map(section).into();
     let statuses = [
         Presence::Present,
         Presence::Missing,

@@ -2,6 +2,7 @@
 
 use rebound_core::command::{Buy, Capped, Command, Entry, NotChosen, Scale, ShortageCause};
 use rebound_core::state::access::{Purpose, Role};
+use rebound_core::state::visits::VisitCommand;
 
 fn names_quota(scale: &Scale) -> bool {
     let names = |Buy { reason, .. }: &Buy| {
@@ -38,6 +39,7 @@ fn brought_by(command: &Command) -> u16 {
         | Command::SecretUsed { .. } => 3,
         Command::AuditCalls(_) | Command::AuditFor { .. } | Command::MemberMove { .. } => 4,
         Command::Document(_) | Command::DocumentSent { .. } => 5,
+        Command::Visit(one) if matches!(**one, VisitCommand::Move { .. } | VisitCommand::Delete { .. }) => 13,
         Command::Visit(_) | Command::Revoke { .. } => 8,
         Command::Past(_) => 12,
         Command::Roll(_) => 10,

@@ -1,8 +1,10 @@
 //! Searches the stores and the products of the newest catalogue.
 
 use rebound_api::text::text_opt;
+use rebound_api::visits::Store;
 use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
+use rebound_proto::v1::insight_client::InsightClient;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -12,6 +14,7 @@ use crate::{Caller, Json, Paging, Problem, Query, Routes};
 pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_stores))
+        .routes(routes!(list_unvisited_stores))
         .routes(routes!(list_products))
 }
 
@@ -23,9 +26,10 @@ struct Search {
 }
 
 impl Search {
-    fn request(self, paging: Paging) -> Result<v1::SearchRequest, Problem> {
+    fn request(self, rep: Option<String>, paging: Paging) -> Result<v1::SearchRequest, Problem> {
         Ok(v1::SearchRequest {
             timeout_us: 0,
+            rep: rep.unwrap_or_default(),
             search: self.search.unwrap_or_default(),
             limit: paging.limit(LIST_MAX)?,
             after: paging.cursor.unwrap_or_default(),
@@ -33,15 +37,11 @@ impl Search {
     }
 }
 
-/// A store. What the catalogue does not say is empty.
-#[derive(Serialize, ToSchema)]
-struct Store {
-    /// The number with which a visit is opened.
-    store: String,
-    name: String,
-    chain: String,
-    channel: String,
-    region: String,
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct OfRep {
+    /// Only the stores of this rep, in any case.
+    rep: Option<String>,
 }
 
 /// A page of stores.
@@ -52,25 +52,75 @@ struct StorePage {
     next: Option<String>,
 }
 
-/// Lists stores, or searches their numbers, names, chains and regions.
-#[utoipa::path(get, path = "/v1/stores", tag = "catalogues", params(Search, Paging),
+impl From<v1::StoresReply> for StorePage {
+    fn from(page: v1::StoresReply) -> StorePage {
+        StorePage {
+            stores: page.stores.into_iter().map(Into::into).collect(),
+            next: text_opt(page.next),
+        }
+    }
+}
+
+/// Lists stores, or searches their numbers, names, chains, regions, addresses and cities.
+#[utoipa::path(get, path = "/v1/stores", tag = "catalogues", params(Search, OfRep, Paging),
     responses((status = 200, description = "Stores in the order of their numbers.", body = StorePage)))]
 async fn list_stores(
     caller: Caller,
     Query(search): Query<Search>,
+    Query(OfRep { rep }): Query<OfRep>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<StorePage>, Problem> {
-    let page = caller.shelf().stores(search.request(paging)?).await?.into_inner();
-    let stores = page.stores.into_iter().map(|one| Store {
-        store: one.store,
-        name: one.name,
-        chain: one.chain,
-        channel: one.channel,
-        region: one.region,
-    });
-    Ok(Json(StorePage {
-        stores: stores.collect(),
-        next: text_opt(page.next),
+    let page = caller.shelf().stores(search.request(rep, paging)?).await?;
+    Ok(Json(page.into_inner().into()))
+}
+
+/// At most 366 days.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct Days {
+    /// The first date; by default the first of the last date's month.
+    #[param(format = Date)]
+    from: Option<String>,
+    /// The last date; by default today in UTC.
+    #[param(format = Date)]
+    to: Option<String>,
+}
+
+/// A page of stores without a visit.
+#[derive(Serialize, ToSchema)]
+struct UnvisitedPage {
+    #[serde(flatten)]
+    page: StorePage,
+    /// How many stores all pages have.
+    unvisited: u32,
+    /// How many stores match, with the visited ones.
+    of: u32,
+}
+
+/// Lists the stores that have no finished visit with a photo in a range of days.
+#[utoipa::path(get, path = "/v1/unvisited-stores", tag = "insight", params(Days, Search, OfRep, Paging),
+    responses((status = 200, description = "Stores in the order of their numbers.", body = UnvisitedPage)))]
+async fn list_unvisited_stores(
+    caller: Caller,
+    Query(days): Query<Days>,
+    Query(search): Query<Search>,
+    Query(OfRep { rep }): Query<OfRep>,
+    Query(paging): Query<Paging>,
+) -> Result<Json<UnvisitedPage>, Problem> {
+    let request = v1::UnvisitedRequest {
+        timeout_us: 0,
+        from: days.from.unwrap_or_default(),
+        to: days.to.unwrap_or_default(),
+        stores: Some(search.request(rep, paging)?),
+    };
+    let reply = InsightClient::new(caller.channel())
+        .unvisited(request)
+        .await?
+        .into_inner();
+    Ok(Json(UnvisitedPage {
+        page: reply.page.unwrap_or_default().into(),
+        unvisited: reply.unvisited,
+        of: reply.of,
     }))
 }
 
@@ -125,7 +175,7 @@ async fn list_products(
 ) -> Result<Json<ProductPage>, Problem> {
     let page = caller
         .shelf()
-        .products(search.request(paging)?)
+        .products(search.request(None, paging)?)
         .await?
         .into_inner();
     let products = page.products.into_iter().map(Product::from);

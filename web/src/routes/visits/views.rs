@@ -1,6 +1,7 @@
 //! The JSON of visits.
 
 use rebound_api::text::text_opt;
+use rebound_api::visits::VisitFindings;
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -56,6 +57,13 @@ pub(super) struct VisitSummary {
     held_until: Option<String>,
     /// The newest stored revision of its report; null: there are only preliminary ones so far.
     report: Option<u64>,
+    /// The store's name in the catalogue.
+    store_name: Option<String>,
+    /// Null if the visit has no stored report, or one of an earlier build. Lists also count newer answers.
+    findings: Option<VisitFindings>,
+    /// In a list with `same_photos=true`: up to 10 other visits that have one of its photos. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    same_photos: Vec<String>,
 }
 
 impl From<v1::Visit> for VisitSummary {
@@ -73,6 +81,9 @@ impl From<v1::Visit> for VisitSummary {
             rep: text_opt(visit.rep),
             date: visit.date,
             score: visit.score,
+            store_name: text_opt(visit.store_name),
+            findings: visit.findings.map(Into::into),
+            same_photos: visit.same_photos,
             closes_at: (visit.closes_at_us > 0).then(|| rfc3339(visit.closes_at_us)),
             live_jobs: visit.live_jobs,
             held_until: (visit.held_until_us > 0).then(|| rfc3339(visit.held_until_us)),

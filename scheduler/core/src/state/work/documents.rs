@@ -10,7 +10,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::keys::{Hash, hash};
-use super::visits::REPORT;
+use super::past::visit_of_document;
+use super::visits::{REPORT, VisitRef};
 use crate::command::{Part, Sent};
 use crate::event::Fact;
 use crate::limits::{
@@ -256,7 +257,7 @@ impl Documents {
         }
     }
 
-    fn drop_upload(&mut self, context: &mut Context, key: &(EnvId, String)) {
+    pub(super) fn drop_upload(&mut self, context: &mut Context, key: &(EnvId, String)) {
         if let Some(upload) = self.uploads.remove(key) {
             forget(context, upload.id);
         }
@@ -357,6 +358,10 @@ impl State {
     pub(crate) fn write_part(&mut self, context: &mut Context, part: &Part) -> Result<Reply, CommandError> {
         check_part(part)?;
         let env = self.environment(context)?;
+        // A report or an answer may have been on its way.
+        if let Some(id) = visit_of_document(&part.name).filter(|id| self.is_deleted(env, id)) {
+            return Err(VisitRef::Id(id.to_owned()).missing());
+        }
         let newest = self.documents.newest(env, &part.name);
         let (number, newest) = newest.map_or((0, None), |(number, one)| (number, Some(one)));
         let last = Hash::from(hash(&[&part.content]));

@@ -26,6 +26,8 @@ mod visit;
 pub(crate) use keys::{Kind, PastKey};
 pub use lookup::{Found, Lookup, PastInMemory, PastRecords};
 pub(crate) use lookup::{Scan, Take};
+pub(crate) use needs::visit_of_document;
+pub(crate) use visit::DOCUMENTS;
 pub use visit::PastVisit;
 
 /// Moves visits between memory and disk. Only a leader proposes it.

@@ -248,7 +248,7 @@ impl Uploads {
     }
 
     /// Gives each kept photo of a visit the presence that `decide` returns.
-    fn delete(&mut self, key: &VisitKey, mut decide: impl FnMut(&VisitPhoto) -> Presence) {
+    pub(super) fn delete(&mut self, key: &VisitKey, mut decide: impl FnMut(&VisitPhoto) -> Presence) {
         let (before, mut settings) = (self.used(key.0).photos, self.settings(key.0));
         let mut gone = Vec::new();
         self.update(key, |photos| {
@@ -378,8 +378,9 @@ impl State {
                 added: context.at,
                 presence: Presence::Kept,
             };
-            self.uploads
-                .update(&visit_of(env, open), |photos| photos.push(photo));
+            let key = visit_of(env, open);
+            self.uploads.update(&key, |photos| photos.push(photo));
+            self.list_photos(&key);
         }
     }
 
@@ -488,6 +489,9 @@ impl State {
                 Presence::Kept
             }
         });
+        if !withdrawn.is_empty() {
+            self.list_photos(key);
+        }
         for job in withdrawn {
             self.cancel(context, job)?;
             // The visit's preliminary report changes, also if the job had ended.

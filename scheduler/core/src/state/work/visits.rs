@@ -4,7 +4,8 @@
 //! - `naming`: ids, names, and which visit a new job belongs to.
 //! - `lifecycle`: how a visit opens, closes and ends.
 //! - `active`: the open visits for which a worker is kept ready.
-//! - `listing`: lists by rep, store and date.
+//! - `listing`: lists by rep, store, date and photo.
+//! - `supervision`: moving and deleting a visit.
 //!
 //! Which visits need a report follows from the records, so a new leader knows it at once. Below cluster version
 //! [`VISITS`] no records are stored: all jobs with the same label `visit` are one visit, and [`State::visit`] derives a
@@ -32,11 +33,12 @@ mod active;
 mod lifecycle;
 mod listing;
 mod naming;
+mod supervision;
 #[cfg(test)]
 mod tests;
 
 pub use lifecycle::{OpenVisit, Summary, VisitCommand};
-pub(crate) use listing::{EARLIER_MAX, listings, scans_before};
+pub(crate) use listing::{EARLIER_MAX, listings, photo_listings, scans_before, scans_of_photos};
 pub(super) use naming::LISTED_MAX;
 pub use naming::VisitRef;
 
@@ -55,6 +57,8 @@ pub const DATE_LABEL: &str = "date";
 pub const TODAY_LABEL: &str = "visit.today";
 /// The label that names an earlier photo of the visit, which the job's photos replace.
 pub const REPLACES_LABEL: &str = "replaces";
+/// The label that says which scene of the store the job's photos show.
+pub const SCENE_LABEL: &str = "visit.scene";
 /// The name of the document with an environment's catalogue.
 pub const CATALOGUE: &str = "catalogue";
 /// The prefix of a report's name; the visit's id follows it.
@@ -64,6 +68,8 @@ pub const ANSWERS: &str = "answers/";
 /// The name prefix of documents with answers to questions. They are apart from [`ANSWERS`], because a server of an
 /// earlier version would overwrite a list with verdicts that it does not know.
 pub const ASKED: &str = "asked/";
+/// The name prefix of the empty document that a deleted visit leaves. Its note is the visit's date.
+pub const DELETED: &str = "deleted/";
 
 /// Identifies a visit: its environment and its id.
 pub type VisitKey = (EnvId, String);
@@ -102,6 +108,9 @@ pub struct Visit {
     /// True if the id is a name that another visit had too, when one of them left memory.
     #[serde(with = "Added::<12, 2>")]
     has_namesakes: bool,
+    /// A hash of each photo that was added under an id, sorted. They outlast the photos.
+    #[serde(with = "Added::<13, 1>")]
+    pub photo_hashes: Vec<u64>,
 }
 
 /// How a visit closes, or has closed.
@@ -157,6 +166,7 @@ impl Visit {
             recogniser: Box::default(),
             opened: Time(0),
             has_namesakes: false,
+            photo_hashes: Vec::new(),
         }
     }
 
@@ -220,7 +230,7 @@ pub struct Visits {
     pub(super) jobs: BTreeMap<VisitKey, BTreeSet<JobId>>,
     /// The visits whose id is not their name.
     by_name: BTreeSet<NameKey>,
-    /// The [`listings`] of all visits.
+    /// The [`listings`] and [`photo_listings`] of all visits.
     lists: BTreeSet<PastKey>,
     /// Visits by their [`Visit::timer`].
     timers: BTreeSet<(Time, VisitKey)>,
@@ -309,6 +319,7 @@ impl Visits {
         if with_lists {
             set(&mut self.by_name, naming::name_key(key, visit), adds);
             set(&mut self.lists, listings(key, visit), adds);
+            set(&mut self.lists, photo_listings(key, &visit.photo_hashes), adds);
         }
         set(&mut self.timers, visit.timer().map(|at| (at, key.clone())), adds);
         set(

@@ -162,6 +162,10 @@ pub(super) fn of(
             (VisitCommand::Open(_), Ok(Reply::Visit { id })) => ("visit.open", format!("visit {id}")),
             (VisitCommand::Open(open), _) => ("visit.open", format!("visit {}", open.name)),
             (VisitCommand::Close { id }, _) => ("visit.close", format!("visit {id}")),
+            (VisitCommand::Move { id, from, to }, _) => {
+                ("visit.move", format!("visit {id} from store {from} to {to}"))
+            }
+            (VisitCommand::Delete { id, .. }, _) => ("visit.delete", format!("visit {id}")),
             _ => return None,
         },
         _ => return None,

@@ -48,6 +48,8 @@ pub(crate) enum Kind {
     DocumentEnd = 19,
     /// Environment, arrival of the oldest kept photo.
     PhotoAdded = 20,
+    /// Environment, hash of a photo, an empty text, id.
+    Photo = 21,
 }
 
 /// A key, or its beginning.

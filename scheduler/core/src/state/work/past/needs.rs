@@ -47,7 +47,13 @@ impl State {
                 Command::Document(part) => visit_of_document(&part.name)?,
                 Command::Upload(UploadCommand::Delete { visit, .. }) => visit,
                 Command::Visit(command) => match &**command {
-                    VisitCommand::Close { id } | VisitCommand::Summarise { id, .. } => id,
+                    VisitCommand::Close { id }
+                    | VisitCommand::Summarise { id, .. }
+                    | VisitCommand::Delete { id, .. } => id,
+                    VisitCommand::Move { id, to, .. } => {
+                        let rival = self.scan_visit(env, &format!("{id}@{to}"));
+                        return Some(self.scan_visit(env, id).into_iter().chain(rival).collect());
+                    }
                     VisitCommand::Open(open) => {
                         let mut scans = self.scans_of_address(env, &open.id);
                         if open.id.is_empty() {
@@ -180,6 +186,7 @@ fn joinable(kind: Kind, env: EnvId, name: &str, date: Date, store: Option<&str>)
     }
 }
 
-fn visit_of_document(name: &str) -> Option<&str> {
+/// The id of the visit that a document belongs to.
+pub(crate) fn visit_of_document(name: &str) -> Option<&str> {
     DOCUMENTS.into_iter().find_map(|prefix| name.strip_prefix(prefix))
 }

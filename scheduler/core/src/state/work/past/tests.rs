@@ -12,7 +12,7 @@ use crate::state::visits::{
     ANSWERS, CATALOGUE, OpenVisit, REPORT, Summary, VisitCommand, VisitRef, VisitState, parse_date,
 };
 use crate::types::{Caller, JobId, SECOND, Time, TraceId};
-use crate::version::PAST_VISITS;
+use crate::version::SUPERVISION;
 
 const ENV: EnvId = EnvId(1);
 const HOUR: u64 = 3600 * SECOND;
@@ -35,7 +35,7 @@ impl Twins {
             at: Time(1_800_000_000 * SECOND),
             ..Twins::default()
         };
-        twins.apply(Command::FinalizeUpgrade { to: PAST_VISITS });
+        twins.apply(Command::FinalizeUpgrade { to: SUPERVISION });
         twins.document(CATALOGUE.into(), 0, false);
         twins
     }
@@ -244,6 +244,19 @@ impl Twins {
                     retention: Some((1 + 40 * number as u64) * HOUR),
                 }))
             }
+            11 if number < 3 => self.visit(VisitCommand::Delete { id, send: false }),
+            11 => {
+                let from = self
+                    .plain
+                    .visit(ENV, &id)
+                    .map(|visit| visit.store.clone())
+                    .unwrap_or_default();
+                self.visit(VisitCommand::Move {
+                    id,
+                    from,
+                    to: store.into(),
+                });
+            }
             _ => {
                 self.wait([0, 1, 1, 3, 25, 100, 200, 1_500][number] * HOUR);
                 self.compare();
@@ -299,6 +312,7 @@ impl Twins {
                 .row
                 .record;
             self.read(GetVisitPhotos { visit: id.clone() });
+            self.read(GetVisitsWithPhotos(record.photo_hashes));
             self.read(CheckPhoto {
                 visit: id.clone(),
                 photo: "1".into(),
@@ -406,7 +420,7 @@ impl Twins {
 proptest! {
     #[test]
     fn no_answer_depends_on_where_a_visit_is(steps in prop::collection::vec((
-        0..15u8,
+        0..16u8,
         prop::sample::select(NAMES),
         prop::sample::select(&["", "1", "2"][..]),
         prop::sample::select(&["", "", "2027-01-15", "2027-01-16"][..]),

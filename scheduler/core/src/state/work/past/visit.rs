@@ -11,11 +11,13 @@ use crate::state::work::documents::Document;
 use crate::state::work::jobs::{AppendRecord, Job, Page};
 use crate::state::work::retries::Retry;
 use crate::state::work::uploads::VisitPhoto;
-use crate::state::work::visits::{ANSWERS, ASKED, REPORT, Visit, VisitKey, listings, utc_date};
+use crate::state::work::visits::{
+    ANSWERS, ASKED, REPORT, Visit, VisitKey, listings, photo_listings, utc_date,
+};
 use crate::types::{EnvId, JobId, Time};
 
 /// The prefixes of the names of a visit's documents.
-pub(super) const DOCUMENTS: [&str; 3] = [REPORT, ANSWERS, ASKED];
+pub(crate) const DOCUMENTS: [&str; 3] = [REPORT, ANSWERS, ASKED];
 
 /// All rows of a visit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +90,7 @@ impl PastVisit {
         let (_, newest) = reports.last().expect("a past visit has a report");
         let mut keys = Vec::from_iter(listings(key, visit).into_iter().chain(self.expiries()));
         keys.extend(reports.iter().map(|(_, one)| Kind::Report.key((env, one.at.0))));
+        keys.extend(photo_listings(key, &visit.photo_hashes));
         if id != visit.name {
             keys.push(Kind::Name.key(env).text(&visit.name).text(&visit.store).text(id));
         }

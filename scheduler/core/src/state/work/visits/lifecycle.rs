@@ -15,7 +15,7 @@ use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, SECOND, Time};
 use crate::validate;
-use crate::version::{PAST_VISITS, VISITS};
+use crate::version::{PAST_VISITS, SUPERVISION, VISITS};
 
 /// A change of a visit of the caller's environment. Each is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,10 @@ pub enum VisitCommand {
     Close { id: String },
     /// Copies what lists show from a report, which the core cannot read, into the visit's record.
     Summarise { id: String, summary: Summary },
+    /// Gives a visit at the store `from` the store `to`.
+    Move { id: String, from: String, to: String },
+    /// Deletes a visit. With `send`, the receivers of its reports are told.
+    Delete { id: String, send: bool },
 }
 
 /// A visit to open.
@@ -64,6 +68,14 @@ pub struct Summary {
 }
 
 impl VisitCommand {
+    /// The cluster version that introduced this command.
+    pub(crate) fn since(&self) -> u16 {
+        match self {
+            VisitCommand::Move { .. } | VisitCommand::Delete { .. } => SUPERVISION,
+            _ => VISITS,
+        }
+    }
+
     /// The checks that need no state. `apply` runs them too, because an id becomes part of a key on disk.
     ///
     /// # Errors
@@ -86,6 +98,8 @@ impl VisitCommand {
                 Ok(())
             }
             VisitCommand::Close { .. } => Ok(()),
+            VisitCommand::Move { to, .. } => validate::name("store", to, false),
+            VisitCommand::Delete { id, .. } => validate::name("visit", id, false),
             VisitCommand::Summarise { summary, .. } => validate::name("store", &summary.store, true),
         }
     }
@@ -107,6 +121,14 @@ impl State {
             }
             VisitCommand::Summarise { id, summary } => {
                 self.summarise(&(env, id.clone()), summary);
+                id.clone()
+            }
+            VisitCommand::Move { id, from, to } => {
+                self.move_visit(context, &(env, id.clone()), from, to)?;
+                id.clone()
+            }
+            VisitCommand::Delete { id, send } => {
+                self.delete_visit(context, &(env, id.clone()), *send)?;
                 id.clone()
             }
         };
@@ -143,6 +165,10 @@ impl State {
         } else {
             match self.visit(env, &open.id) {
                 Some(visit) if visit.store == new.store => return Ok(open.id.clone()),
+                None if self.is_deleted(env, &open.id) => {
+                    let why = "belongs to a deleted visit; choose another".to_owned();
+                    return Err(CommandError::Invalid { field: "id", why });
+                }
                 None if self.addressed(env, &open.id).is_none() => self.room_for_visit()?,
                 _ => return Err(CommandError::Conflict { what: "id" }),
             }

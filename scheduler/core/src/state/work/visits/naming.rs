@@ -234,7 +234,9 @@ impl State {
             .flatten()
             .filter(|id| id.len() <= NAME_BYTES_MAX)
             .chain(dated);
-        let is_free = |id: &String| self.record(env, id).is_none() && self.addressed(env, id).is_none();
+        let is_free = |id: &String| {
+            self.record(env, id).is_none() && self.addressed(env, id).is_none() && !self.is_deleted(env, id)
+        };
         Ok(ids.find(is_free).expect("there are fewer visits than numbers"))
     }
 

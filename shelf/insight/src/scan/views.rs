@@ -1,0 +1,260 @@
+//! What each view counts of a visit. Sums are in the order of [`View::figures`].
+
+use rebound_shelf::visit::SceneKind;
+
+use super::{Loaded, SCENES, Scan, Visit};
+use crate::query::{Dimension, Level, View};
+use crate::tables::{MISSING, NOT_CHECKED, PRESENT, VERDICTS, WHOLE};
+
+/// What one product or score of a store adds to the [bounds](View::bounds) of its group.
+#[derive(Clone, Copy)]
+struct Finding {
+    /// 1 for a product that is there, or the score.
+    value: u16,
+    is_open: bool,
+    must_stock: bool,
+}
+
+/// A finding of a visit that did not look. It counts only if no visit of the period did.
+pub(super) struct Fallback {
+    store: u32,
+    /// The mark that a visit that did look leaves.
+    mark: u32,
+    /// Where its group's sums begin.
+    at: u32,
+    finding: Finding,
+}
+
+impl Scan {
+    pub(super) fn add_stock(&mut self, mut visit: Visit<'_>) {
+        let (view, rows) = (self.plan.view, &visit.file.rows);
+        let [own, must_stock, status, in_doubt] = rows.numbers();
+        for row in visit.rows.clone() {
+            let must_stock = must_stock(row) == 1;
+            // Nobody looks for other makers' products, so they are never absent.
+            if own(row) == 0 && !must_stock {
+                continue;
+            }
+            // A product has three marks: checked, looked for, and listed.
+            let (status, mark) = (status(row), 3 * rows.code(Dimension::Product, row));
+            let is_checked = status != NOT_CHECKED;
+            let is_latest = is_checked && visit.counted.is_first(mark);
+            let has_looked = is_checked || in_doubt(row) == 1;
+            let is_bound = view.bounds() > 0 && visit.is_next(mark + 1, has_looked);
+            let counts = match view {
+                View::Distribution => is_latest || is_bound,
+                View::Gaps => must_stock && is_latest,
+                View::Repeated => must_stock && is_checked,
+                _ => must_stock,
+            };
+            let Some(at) = counts.then(|| self.group(visit.key, rows, row)).flatten() else {
+                continue;
+            };
+            let (is_present, is_missing) = (status == PRESENT, status == MISSING);
+            match view {
+                View::Distribution if !is_latest => {}
+                View::Distribution => {
+                    self.groups.add(at, is_present, true);
+                    self.groups.add(at + 1, is_present && must_stock, must_stock);
+                }
+                View::Availability => {
+                    self.groups.add(at, is_present && is_latest, is_latest);
+                    self.groups.add(at + 1, is_missing && is_latest, is_latest);
+                    self.groups.add(at + 2, is_checked, true);
+                }
+                _ => self.groups.add(at, is_missing, true),
+            }
+            if is_bound {
+                let finding = Finding {
+                    value: is_present.into(),
+                    is_open: !is_checked,
+                    must_stock,
+                };
+                self.add_finding(visit.store, mark + 1, has_looked, at, finding);
+            }
+        }
+    }
+
+    #[inline]
+    fn add_finding(&mut self, store: u32, mark: u32, has_looked: bool, at: usize, finding: Finding) {
+        if has_looked || store == 0 {
+            self.add_bounds(at, finding);
+        } else {
+            self.fallbacks.push(Fallback {
+                store,
+                mark,
+                at: at as u32,
+                finding,
+            });
+        }
+    }
+
+    /// Ends a period's bounds.
+    pub(crate) fn add_fallbacks(&mut self) {
+        for one in std::mem::take(&mut self.fallbacks) {
+            if !self.marks[one.store as usize].has(one.mark) {
+                self.add_bounds(one.at as usize, one.finding);
+            }
+        }
+    }
+
+    #[inline]
+    fn add_bounds(
+        &mut self,
+        at: usize,
+        Finding {
+            value,
+            is_open,
+            must_stock,
+        }: Finding,
+    ) {
+        let (view, bounds) = (self.plan.view, self.plan.view.bounds());
+        let first = at + self.groups.width - 2 * bounds;
+        let mut add = |at, value: u16| {
+            self.groups.add(at, value, true);
+            self.groups.add(at + bounds, is_open, false);
+        };
+        add(first, value);
+        match view {
+            View::Distribution if must_stock => add(first + 1, value),
+            View::Availability => add(first + 1, 1 - value),
+            _ => {}
+        }
+    }
+
+    pub(super) fn add_prices(&mut self, mut visit: Visit<'_>) {
+        let rows = &visit.file.rows;
+        let [price, agreed, is_ok, offer] = rows.numbers();
+        for row in visit.rows {
+            if price(row) > 0
+                && visit.counted.is_first(rows.code(Dimension::Product, row))
+                && let Some(at) = self.group(visit.key, rows, row)
+            {
+                self.prices
+                    .add(at, u32::try_from(price(row) - 1).unwrap_or(u32::MAX), 1);
+                self.groups
+                    .add(at + 3, is_ok(row), agreed(row) > 0 && offer(row) == 0);
+            }
+        }
+    }
+
+    pub(super) fn add_shares(&mut self, mut visit: Visit<'_>) {
+        let Loaded { rows, sections, .. } = visit.file;
+        let ([own, facings, target, in_display, in_cooler], [all, uncertain]) =
+            (rows.numbers(), sections.numbers());
+        let by_product = self.level == Level::Products;
+        for first in visit.shares {
+            let [category, scene] =
+                [Dimension::Category, Dimension::Scene].map(|by| sections.code(by, first));
+            let kind = SCENES.get(scene as usize).copied().unwrap_or(SceneKind::Other);
+            // Such photos may show packs of the main shelf again, and stand for no whole scene.
+            if kind == SceneKind::Other || !visit.counted.is_first(category * SCENES.len() as u32 + scene) {
+                continue;
+            }
+            let Some(key) = visit
+                .key
+                .and_then(|key| self.of_sections.key(key, sections, first))
+            else {
+                continue;
+            };
+            // A shelf without the brand belongs to the denominator too.
+            let all = all(first);
+            *self.facings.entry(key).or_default() += all;
+            // For others' brands, and for ours.
+            let mut has_target = [false; 2];
+            let is_here = |row: &usize| {
+                rows.code(Dimension::Category, *row) == category
+                    && (by_product || sections.code(Dimension::Scene, *row) == scene)
+            };
+            for row in visit.rows.clone().filter(is_here) {
+                let Some(at) = self.group(Some(key), rows, row) else {
+                    continue;
+                };
+                let facings = match kind {
+                    _ if !by_product => facings(row),
+                    SceneKind::Display => in_display(row),
+                    SceneKind::Cooler => in_cooler(row),
+                    _ => facings(row).saturating_sub(in_display(row) + in_cooler(row)),
+                };
+                self.groups.add(at, facings, false);
+                self.groups.add(at + 2, facings * uncertain(first), facings);
+                if let Some(target) = target(row).checked_sub(1) {
+                    let has_target = &mut has_target[usize::from(own(row) == 1)];
+                    self.groups
+                        .add(at + 1, facings * u64::from(WHOLE) >= target * all, true);
+                    // The targets of several brands on one shelf add up.
+                    self.groups
+                        .add(at + 3, target * all, if *has_target { 0 } else { all });
+                    *has_target = self.level == Level::Shelves;
+                }
+            }
+        }
+    }
+
+    pub(super) fn add_execution(&mut self, mut visit: Visit<'_>) {
+        let [
+            score,
+            as_planned,
+            planned,
+            found,
+            agreed,
+            least,
+            unanswered,
+            spot_check,
+        ] = visit.file.visits.numbers().map(|of| of(visit.index));
+        let [answer] = visit.file.rows.numbers();
+        let sums = [
+            [score.saturating_sub(1), score.min(1)],
+            [as_planned, planned],
+            [found, agreed],
+        ];
+        let key = visit.key.filter(|_| self.level == Level::Visits);
+        for (figure, [count, of]) in sums.into_iter().enumerate() {
+            if of > 0
+                && visit.counted.is_first(figure as u32)
+                && let Some(key) = key
+            {
+                let at = self.groups.start(key);
+                self.groups.add(at + figure, count, of);
+            }
+        }
+        // Earlier files have only the plain score.
+        let least = least.checked_sub(1).or(score.checked_sub(1));
+        let (mark, has_looked) = (
+            sums.len() as u32,
+            spot_check == 0 && (least.is_some() || unanswered > 1),
+        );
+        if visit.is_next(mark, has_looked)
+            && let Some(key) = key
+        {
+            let finding = Finding {
+                value: least.unwrap_or(0) as u16,
+                is_open: least.is_none(),
+                must_stock: false,
+            };
+            let at = self.groups.start(key);
+            self.add_finding(visit.store, mark, has_looked, at, finding);
+        }
+        for row in visit.rows {
+            if let Some(at) = self.group(visit.key, &visit.file.rows, row) {
+                for (figure, verdict) in (sums.len()..).zip(VERDICTS) {
+                    self.groups.add(at + figure, answer(row) == verdict, true);
+                }
+            }
+        }
+    }
+}
+
+impl Visit<'_> {
+    /// True for the store's latest visit that has looked, and for a [`Fallback`], which takes the next mark. A
+    /// comparison has no fallbacks: what nobody looked at has not changed.
+    #[inline]
+    fn is_next(&mut self, mark: u32, has_looked: bool) -> bool {
+        let counted = &mut self.counted;
+        if has_looked {
+            counted.is_first(mark)
+        } else {
+            counted.other.is_none() && !counted.marks.has(mark) && counted.is_first(mark + 1)
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Open questions, scenes and comparisons.
+
+use super::*;
+
+const SUNDAY: Date = date(2026, 11, 1);
+
+fn asked(visit: &str, store: &str, job: u64) -> Value {
+    let mut report = stock(visit, store, job, "not-checked");
+    report["questions"] = json!([{"id": "here:tea", "sku": "tea", "name": "", "text": "", "places": []}]);
+    report
+}
+
+fn scored(visit: &str, store: &str, job: u64, status: &str, score: f64) -> Value {
+    let mut report = stock(visit, store, job, status);
+    report["figures"]["perfect_store"] = json!(score);
+    report
+}
+
+#[test]
+fn an_open_question_never_beats_an_answer() {
+    for (latest, expected, score) in [
+        (scored("b", "1", 2, "missing", 0.2), (0, 1), 0.1),
+        (asked("b", "1", 2), (0, 2), 0.0),
+        // This visit did not look, so the earlier one counts.
+        (stock("b", "1", 2, "not-checked"), (1, 1), 0.5),
+    ] {
+        let visits = [
+            scored("a", "1", 1, "present", 1.0),
+            latest,
+            stock("c", "2", 3, "not-checked"),
+        ];
+        let days = [(MONDAY, vec![file(&visits)])];
+        let figure = |view, name: &str| ask(view, json!({}), &days).rows[0].figures[name];
+        for one in [
+            figure(View::Availability, "availability_at_least"),
+            figure(View::Distribution, "distribution_at_least"),
+        ] {
+            assert_eq!((one.count.zip(one.open), one.of), (Some(expected), 2));
+        }
+        assert_eq!(
+            figure(View::Availability, "out_of_stock_at_most").count,
+            Some(2 - expected.0)
+        );
+        assert_eq!(figure(View::Execution, "score_at_least").value, score);
+    }
+}
+
+#[test]
+fn only_what_both_periods_looked_at_can_change() {
+    let before = ["1", "2", ""].map(|store| stock(store, store, 1, "present"));
+    for (now, change) in [
+        (stock("a", "1", 2, "present"), None),
+        (asked("a", "1", 2), Some(-1.0)),
+    ] {
+        let after = [
+            now,
+            stock("b", "2", 3, "not-checked"),
+            stock("c", "3", 4, "missing"),
+            stock("d", "", 5, "missing"),
+        ];
+        let answer = ask(
+            View::Availability,
+            json!({}),
+            &[(MONDAY, vec![file(&after)]), (SUNDAY, vec![file(&before)])],
+        );
+        let compared = |row: &Row| row.figures["availability_at_least"].same_stores.unwrap();
+        assert_eq!(compared(&answer.rows[0]).of, 1);
+        assert_eq!(answer.changes.first().map(|row| compared(row).change), change);
+    }
+}
+
+fn shelf(job: u64, scene: &str, count: u32, of: u32) -> Value {
+    let mut report = stock(&job.to_string(), "1", job, "present");
+    report["assortment"][0]["facings"] = json!(count);
+    report["shares"] = json!([{"category": "Tea", "kind": "brand", "name": "Ours", "facings": {"count": count, "of": of, "share": 0}}]);
+    report["sections"] = json!({"left_out": [], "photographed": [{"scene": scene, "category": "Tea", "day": MONDAY, "places": of, "facings": {"tea": count}}]});
+    report
+}
+
+#[test]
+fn a_later_visit_replaces_only_its_scenes() {
+    let visits = [
+        shelf(1, "main", 40, 100),
+        shelf(2, "display", 9, 9),
+        shelf(3, "display", 1, 20),
+        shelf(4, "other", 0, 30),
+    ];
+    let days = [(MONDAY, vec![file(&visits)])];
+    for by in ["", "brand", "product"] {
+        let share = |scene| {
+            counts(
+                &ask(View::Share, json!({"by": by, "scene": scene}), &days).rows[0],
+                "share",
+            )
+        };
+        assert_eq!(
+            [None, Some("main"), Some("display")].map(share),
+            [(41, 120), (40, 100), (1, 20)]
+        );
+    }
+}
+
+#[test]
+fn a_file_from_before_scenes_and_bounds_still_counts() {
+    let mut report = shelf(1, "main", 40, 100);
+    report["figures"]["perfect_store"] = json!(0.5);
+    let whole = file(&[report]);
+    let mut blocks: Vec<(&str, &[u8])> = postcard::from_bytes(&whole[8..]).unwrap();
+    for (table, columns) in [(Table::Visits, 16), (Table::Products, 12), (Table::Shares, 7)] {
+        for (column, _) in &table.columns()[columns..] {
+            blocks.retain(|(name, _)| *name != format!("{}.{column}", table.name()));
+        }
+    }
+    let days = [(
+        MONDAY,
+        vec![postcard::to_extend(&blocks, whole[..8].to_vec()).unwrap()],
+    )];
+    assert_eq!(
+        counts(
+            &ask(View::Share, json!({"scene": "main"}), &days).rows[0],
+            "share"
+        ),
+        (40, 100)
+    );
+    assert_eq!(
+        ask(View::Execution, json!({}), &days).rows[0].figures["score_at_least"].value,
+        0.5
+    );
+    let lines = |table| export::csv_lines(MONDAY, &Day::open(&days[0].1).unwrap(), table).unwrap();
+    assert!(lines(Table::Shares).ends_with(b",main\n") && lines(Table::Visits).ends_with(b",,,,,,,false\n"));
+}

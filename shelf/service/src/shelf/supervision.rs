@@ -1,0 +1,60 @@
+//! The calls that move and delete visits. Each is one entry in the log; reports, facts and receivers follow from that.
+
+use rebound_core::query::GetVisitPhotos;
+use rebound_core::state::visits::{VisitCommand, VisitRef};
+use rebound_proto::v1;
+use rebound_service::backend::Name;
+use rebound_service::{ApiError, CallContext};
+use rebound_shelf::report::is_unknown_store;
+
+use super::visits::change;
+use crate::service::ShelfService;
+
+pub(super) async fn move_visit(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::MoveVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let view = service
+        .visit(call, request.timeout_us, VisitRef::Id(request.visit))
+        .await?;
+    let index = service
+        .catalogues
+        .index(call.environment(), view.catalogue())
+        .await?;
+    if is_unknown_store(&request.store, index.catalogue()) {
+        return Err(ApiError::invalid(
+            "store",
+            "the catalogue has no store with this number",
+        ));
+    }
+    let command = VisitCommand::Move {
+        id: view.row.id,
+        from: view.row.record.store,
+        to: request.store,
+    };
+    change(service, call, request.timeout_us, command).await
+}
+
+pub(super) async fn delete_visit(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::DeleteVisitRequest,
+) -> Result<v1::DeleteVisitReply, ApiError> {
+    let (environment, id) = (call.environment(), request.visit);
+    let photos = service
+        .read(call, request.timeout_us, GetVisitPhotos { visit: id.clone() })
+        .await?;
+    let files = photos.iter().filter_map(|one| one.photo.file());
+    let names = files
+        .map(|file| Name::of_upload(environment, file))
+        .collect::<Result<_, _>>()?;
+    let send = service.deliveries.has_receiver(environment).await?;
+    let written = service
+        .write(call, request.timeout_us, VisitCommand::Delete { id, send })
+        .await;
+    service.revisions.note_stored(environment);
+    written?;
+    service.files.discard(names).await;
+    Ok(v1::DeleteVisitReply {})
+}

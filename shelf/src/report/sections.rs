@@ -1,0 +1,194 @@
+//! Which scenes and categories of its store a visit has photographed. Start with [`Sections::new`].
+//!
+//! Each report hands on what earlier visits saw of the rest. So the next one can tell a photo of a display from the
+//! whole aisle, although the rep has named no scene.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use crate::visit::SceneKind::{self, Cooler, Display, Main, Other};
+use crate::visit::{Photo, Visit};
+
+use super::scene::{Pack, Scene};
+use super::{Overlap, Report, Share, shares};
+
+/// A section is forgotten after this many days without a photo: the store may have been rebuilt.
+const KNOWN_DAYS_MAX: i32 = 62;
+/// A smaller section may be a few stray or misnamed packs, and is not handed on.
+const PLACES_LEAST: u32 = 6;
+
+/// One category in one scene.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Section {
+    pub scene: SceneKind,
+    pub category: String,
+    /// When it was photographed.
+    pub day: Date,
+    /// Its facings, and as many as fit into its gaps.
+    pub places: u32,
+    /// The facings of each product, in a display or a cooler.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub facings: BTreeMap<String, u32>,
+    /// Its shares, if the visit has the category in several scenes. Otherwise they are those of the report.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub shares: Vec<Share>,
+}
+
+/// The sections of a store.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Sections {
+    pub photographed: Vec<Section>,
+    /// Main shelves and coolers that only earlier visits have photographed.
+    pub left_out: Vec<Section>,
+}
+
+fn find<'a>(all: &'a [Section], scene: SceneKind, category: &str) -> Option<&'a Section> {
+    all.iter()
+        .find(|one| one.scene == scene && one.category == category)
+}
+
+impl Sections {
+    pub(super) fn new(scene: &Scene, photos: &[&Photo], overlaps: &[Overlap], visit: &Visit) -> Sections {
+        let mut left_out = visit.known_sections.clone();
+        left_out.retain(|one| (visit.day - one.day).get_days() <= KNOWN_DAYS_MAX);
+        let photo = |pack: &Pack| photos[pack.at.photo as usize];
+        let mut all: BTreeMap<(&str, SceneKind), Vec<&Pack>> = BTreeMap::new();
+        for pack in scene.counted() {
+            let key = (pack.category.unwrap_or_default(), visit.scene_of(photo(pack)));
+            all.entry(key).or_default().push(pack);
+        }
+        let mut photographed = Vec::new();
+        for (&(category, kind), packs) in &all {
+            let mut section = Section {
+                scene: kind,
+                category: category.to_owned(),
+                day: visit.day,
+                places: places(packs, scene),
+                ..Section::default()
+            };
+            // Photos on which no category is known may show any shelf.
+            let may_be = |one: &&Section| one.category == category || (category.is_empty() && all.len() == 1);
+            let is_larger = |one: &Section| one.scene == Main && one.places / 2 > section.places;
+            let is_named = packs
+                .iter()
+                .any(|pack| visit.scenes.contains_key(&photo(pack).job));
+            if visit.closed && !is_named && left_out.iter().filter(may_be).any(is_larger) {
+                section.scene = Other;
+            }
+            for sku in packs
+                .iter()
+                .filter(|_| kind != Main)
+                .flat_map(|pack| &pack.facing.sku)
+            {
+                *section.facings.entry(sku.clone()).or_default() += 1;
+            }
+            if all.keys().any(|other| other.0 == category && other.1 != kind) {
+                section.shares = shares::shares(scene, packs.iter().copied(), overlaps);
+            }
+            photographed.push(section);
+        }
+        left_out.retain(|one| find(&photographed, one.scene, &one.category).is_none());
+        Sections {
+            photographed,
+            left_out,
+        }
+    }
+
+    /// True if the photos show packs, but neither a main shelf nor a cooler.
+    fn are_aside(&self) -> bool {
+        !self.photographed.is_empty()
+            && self
+                .photographed
+                .iter()
+                .all(|one| matches!(one.scene, Display | Other))
+    }
+
+    /// True if the visit does not stand for the whole store.
+    pub fn is_spot_check(&self) -> bool {
+        self.are_aside() || !self.left_out.is_empty()
+    }
+
+    /// True if the product's place is in a scene that the visit has left out. Its absence then says nothing.
+    pub(super) fn leave_out(&self, sku: &str, category: &str) -> bool {
+        let [here, before] =
+            [&self.photographed, &self.left_out].map(|all| move |scene| find(all, scene, category));
+        if before(Cooler).is_some_and(|cooler| cooler.facings.contains_key(sku)) {
+            return true;
+        }
+        match (here(Main), here(Cooler)) {
+            (Some(_), _) => false,
+            (None, Some(_)) => before(Main).is_some(),
+            (None, None) => here(Display).or(here(Other)).is_some() || self.are_aside(),
+        }
+    }
+}
+
+/// Gaps count, so that a shelf that is sold out is not taken for a small one.
+fn places(packs: &[&Pack], scene: &Scene) -> u32 {
+    let photos = BTreeSet::from_iter(packs.iter().map(|pack| pack.at.photo as usize));
+    let gaps = photos
+        .iter()
+        .flat_map(|photo| &scene.shelves[*photo])
+        .flat_map(|shelf| &shelf.gaps);
+    let empty: f64 = gaps
+        .filter(|gap| gap.duplicate_of.is_none())
+        .map(|gap| f64::from(gap.area.width()))
+        .sum();
+    // The categories on these photos share the gaps by their facings.
+    let beside = photos
+        .iter()
+        .flat_map(|photo| &scene.packs[*photo])
+        .filter(|pack| pack.counts());
+    let full: f64 = beside.map(|pack| f64::from(pack.facing.area.width())).sum();
+    (packs.len() as f64 * (1.0 + empty / full.max(1.0))).round() as u32
+}
+
+impl Report {
+    /// The shares of each section. A report of an earlier version has only main shelves.
+    pub fn shares_by_scene(&self) -> Vec<(SceneKind, &[Share])> {
+        let sections = &self.sections.photographed;
+        let mut all = Vec::new();
+        for whole in self.shares.chunk_by(|one, next| one.category == next.category) {
+            match Vec::from_iter(sections.iter().filter(|one| one.category == whole[0].category)).as_slice() {
+                [] => all.push((Main, whole)),
+                [only] => all.push((only.scene, whole)),
+                several => all.extend(several.iter().map(|one| (one.scene, &one.shares[..]))),
+            }
+        }
+        all
+    }
+
+    /// The store's main shelves and coolers, for [`Visit::known_sections`].
+    pub fn known_sections(&self) -> Vec<Section> {
+        let mut all = self.sections.photographed.clone();
+        if all.is_empty() {
+            all.extend(
+                self.shares
+                    .chunk_by(|one, next| one.category == next.category)
+                    .map(|shares| Section {
+                        category: shares[0].category.clone(),
+                        day: self.day,
+                        places: shares[0].facings.of,
+                        ..Section::default()
+                    }),
+            );
+        }
+        // Packs without a category are a section only if the catalogue has no categories.
+        let has_categories = self.assortment.iter().any(|one| !one.category.is_empty());
+        all.retain(|one| matches!(one.scene, Main | Cooler) && one.places >= PLACES_LEAST);
+        all.retain(|one| !(has_categories && one.category.is_empty()));
+        for section in &mut all {
+            section.shares.clear();
+            // What also stands elsewhere can be missed without a photo of the cooler.
+            section.facings.retain(|sku, facings| {
+                self.assortment
+                    .iter()
+                    .any(|one| one.sku == *sku && one.facings <= *facings)
+            });
+        }
+        all.extend_from_slice(&self.sections.left_out);
+        all
+    }
+}

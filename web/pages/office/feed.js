@@ -1,0 +1,147 @@
+// The team's visits, the newest first. An operator can move or delete them.
+
+import { call, path, query } from "../common/api.js";
+import { counted } from "../common/format.js";
+import { percent } from "../common/language.js";
+import { html, useEffect, useState } from "../common/preact.js";
+import { Confirm, Loading, ProblemNotice, useLoad, useSettled } from "../common/ui.js";
+import { stockText, toneOf } from "../report/checks.js";
+import { photoUrl } from "../report/photos.js";
+import { go, link } from "./address.js";
+import { Segments, TextFilter } from "./filters.js";
+import { forgetAnswers } from "./insight.js";
+import { dayName } from "./periods.js";
+import { StoreName } from "./unvisited.js";
+import { SCENES } from "./words.js";
+
+/** @import { Findings } from "../report/types.js" */
+/** @import { Values } from "./address.js" */
+/** @import { Store } from "./unvisited.js" */
+
+/**
+ * @typedef {object} Visit
+ * @property {string} id
+ * @property {string | null} store
+ * @property {string | null} store_name
+ * @property {string | null} rep
+ * @property {string} date
+ * @property {string} state
+ * @property {number | null} report
+ * @property {Findings | null} findings
+ * @property {string[]} [same_photos]
+ */
+
+const VISITS_MAX = 12;
+/** Photos come in their full size, so a visit shows few. Its report has all. */
+const PHOTOS_MAX = 4;
+const STORES_MAX = 6;
+const REFRESH_MS = 10_000;
+/** @type {Record<string, string>} */
+const STATES = { open: "Open", working: "Reading", complete: "Finished", partial: "Left open" };
+/** This page is in English, whatever the browser's language is. */
+const STOCK = { found: "found", missing: "missing", open: "open", of: "of" };
+
+/** @param {Visit} visit */
+function storeOf({ store, store_name }) {
+  return store_name || store || "No store";
+}
+
+/** @param {{address: Values, canChange: boolean}} props */
+export function Feed({ address: { rep, store, state, day, cursor }, canChange }) {
+  const url = `/v1/visits${query({ rep, store, state, day, cursor, newest_first: "true", same_photos: "true", limit: VISITS_MAX })}`;
+  const { value, problem, reload } = useLoad(() => /** @type {Promise<{visits: Visit[], next: string | null}>} */ (call(url)), [url]);
+  const [change, setChange] = useState(/** @type {{Form: unknown, visit: Visit} | undefined} */ (undefined));
+  useEffect(() => {
+    const timer = setInterval(() => document.hidden || reload(), REFRESH_MS);
+    return () => clearInterval(timer);
+  }, []);
+  const close = () => {
+    setChange(undefined);
+    forgetAnswers();
+    reload();
+  };
+  const card = (/** @type {Visit} */ visit) =>
+    html`<li key=${visit.id} class="card stack" data-visit=${visit.id}>
+      <${Summary} visit=${visit} />
+      <${Photos} visit=${visit} />
+      ${canChange &&
+      html`<div class="row">
+        <button onClick=${() => setChange({ Form: Move, visit })}>Move</button>
+        <button onClick=${() => setChange({ Form: Delete, visit })}>Delete</button>
+      </div>`}
+    </li>`;
+  return html`<header class="head">
+      <div><h1>Visits</h1><p class="quiet">What the team has done, and what is still open.</p></div>
+      <${Segments} label="State" name="state" chosen=${state} choices=${[[undefined, "All"], ...Object.entries(STATES)]} />
+    </header>
+    <div class="row">
+      <${TextFilter} label="Rep" name="rep" value=${rep} />
+      <${TextFilter} label="Store number" name="store" value=${store} />
+      <${TextFilter} label="Day" name="day" type="date" value=${day} />
+    </div>
+    <${ProblemNotice} problem=${problem} />
+    ${!value && !problem && html`<${Loading} height="24rem" />`}
+    ${value && (value.visits.length ? html`<ol class="feed">${value.visits.map(card)}</ol>` : html`<p class="card empty">No visits here.</p>`)}
+    <div class="row">
+      ${cursor && html`<button onClick=${() => go({ cursor: undefined })}>Newest</button>`}
+      ${value?.next && html`<a class="button" href=${link({ cursor: value.next })}>Older</a>`}
+    </div>
+    ${change && html`<${change.Form} visit=${change.visit} onClose=${close} />`}`;
+}
+
+/** @param {{visit: Visit}} props */
+function Summary({ visit }) {
+  const { id, store, rep, date, state, findings, same_photos: others = [] } = visit;
+  const score = findings?.score_at_least;
+  return html`<div class="row spread">
+      <div class="name">
+        <a href=${link({ visit: id })}><bdi>${storeOf(visit)}</bdi></a>
+        <small><bdi>${[store, rep, dayName(date)].filter(Boolean).join(" · ")}</bdi></small>
+      </div>
+      <span class="badge ${toneOf(state, findings)}">${state === "complete" && findings?.unanswered ? `${findings.unanswered} to answer` : STATES[state]}</span>
+    </div>
+    ${findings && findings.of > 0 && html`<p>${stockText(findings, STOCK)}${typeof score === "number" && ` · score ${percent(score)}`}</p>`}
+    ${others.length > 0 &&
+    html`<p class="notice bad">Same photo as in ${others.map((other, at) => html`${at > 0 && ", "}<a href=${link({ visit: other })}>visit ${other}</a>`)}</p>`}`;
+}
+
+/** @param {{visit: Visit}} props */
+function Photos({ visit }) {
+  // An unfinished visit is a new object after each refresh.
+  const { value } = useLoad(() => call(path`/v1/visits/${visit.id}/photos`), [visit.report ?? visit]);
+  /** @type {{id: string, state: string, bytes: number | null, scene: string | null}[]} */
+  const all = value?.photos ?? [];
+  const photos = all.filter(({ state, bytes }) => bytes && state !== "replaced");
+  const bad = photos.filter(({ state }) => state === "retake" || state === "failed").length;
+  if (!photos.length) return value && html`<small>No uploaded photo is kept.</small>`;
+  const words = [counted(photos.length, "photo"), bad && `${bad} to take again`, ...new Set(photos.map(({ scene }) => scene && SCENES[scene]))];
+  return html`<a class="strip" href=${link({ visit: visit.id })}>
+    ${photos.slice(0, PHOTOS_MAX).map(({ id }) => html`<img key=${id} class="photo" loading="lazy" decoding="async" alt="" src=${photoUrl(visit.id, id)} />`)}
+    <small>${words.filter(Boolean).join(" · ")}</small>
+  </a>`;
+}
+
+/** @param {{visit: Visit, onClose: () => void}} props */
+function Move({ visit, onClose }) {
+  const [typed, setTyped] = useState("");
+  const search = useSettled(typed.trim());
+  const { value, problem } = useLoad(() => /** @type {Promise<{stores: Store[]}>} */ (call(`/v1/stores${query({ search, limit: STORES_MAX })}`)), [search]);
+  const move = (/** @type {FormData} */ fields) => call(path`/v1/visits/${visit.id}/store`, { method: "PUT", json: { store: fields.get("store") ?? search } });
+  return html`<${Confirm} title="Move this visit" verb="Move" onConfirm=${move} onClose=${onClose}>
+    <p>It is now at <bdi>${storeOf(visit)}</bdi>. Its report and its figures follow it to the store that you choose.</p>
+    <input type="search" aria-label="Search stores" placeholder="Name, number or address" value=${typed}
+      onInput=${(/** @type {{currentTarget: HTMLInputElement}} */ event) => setTyped(event.currentTarget.value)} />
+    <${ProblemNotice} problem=${problem} />
+    ${value?.stores.length === 0 && html`<p class="empty">No store matches.</p>`}
+    ${value?.stores.map(
+      (one) => html`<label key=${one.store} class="pick"><input type="radio" name="store" required value=${one.store} /><${StoreName} store=${one} /></label>`,
+    )}
+  <//>`;
+}
+
+/** @param {{visit: Visit, onClose: () => void}} props */
+function Delete({ visit, onClose }) {
+  return html`<${Confirm} title="Delete this visit?" verb="Delete" onConfirm=${() => call(path`/v1/visits/${visit.id}`, { method: "DELETE" })} onClose=${onClose}>
+    <p>The visit to <bdi>${storeOf(visit)}</bdi> on ${dayName(visit.date)} loses its photos, report and answers, and leaves all figures. This cannot be undone.</p>
+  <//>`;
+}

@@ -1,0 +1,49 @@
+// The stores of the catalogue that nobody has visited in a week or a month.
+
+import { call, query } from "../common/api.js";
+import { count, counted } from "../common/format.js";
+import { html } from "../common/preact.js";
+import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
+import { link } from "./address.js";
+import { PeriodPicker, TextFilter } from "./filters.js";
+import { firstDay, isDay, periodEnd, periodName } from "./periods.js";
+
+/** @import { Values } from "./address.js" */
+/** @typedef {{store: string, name: string, address: string, city: string, rep: string}} Store */
+/** @typedef {{stores: Store[], next: string | null, unvisited: number, of: number}} Page */
+
+const STORES_MAX = 60;
+
+/** @param {{store: Store}} props */
+export function StoreName({ store: { store, name, address, city } }) {
+  return html`<span class="name"><b><bdi>${name || store}</bdi></b><small><bdi>${[store, address, city].filter(Boolean).join(" · ")}</bdi></small></span>`;
+}
+
+/** @param {{address: Values}} props */
+export function Unvisited({ address }) {
+  const { rep, search, cursor, at = "" } = address;
+  const period = address.period === "week" ? "week" : "month";
+  const newest = firstDay(period, new Date().toISOString());
+  const from = isDay(at) ? firstDay(period, at) : newest;
+  const url = `/v1/unvisited-stores${query({ from, to: periodEnd(period, from), rep, search, cursor, limit: STORES_MAX })}`;
+  const { value, problem } = useLoad(() => /** @type {Promise<Page>} */ (call(url)), [url]);
+  return html`<header class="head">
+      <div><h1>Not visited</h1><p class="quiet">Stores without a finished visit in ${periodName(period, from)}.</p></div>
+      <${PeriodPicker} question=${{ period, to: from }} newest=${newest} />
+    </header>
+    <div class="row">
+      <${TextFilter} label="Rep" name="rep" value=${rep} />
+      <${TextFilter} label="Name, chain or city" name="search" value=${search} />
+    </div>
+    <${ProblemNotice} problem=${problem} />
+    ${!value && !problem && html`<${Loading} height="24rem" />`}
+    ${value &&
+    html`<h2 role="status">${value.of ? `${count(value.unvisited)} of ${counted(value.of, "store")}` : "The catalogue has no such store."}</h2>
+      <ul class="feed">
+        ${value.stores.map((one) => html`<li key=${one.store} class="card row spread"><${StoreName} store=${one} /><span class="badge"><bdi>${one.rep || "No rep"}</bdi></span></li>`)}
+      </ul>
+      <div class="row">
+        ${cursor && html`<a class="button" href=${link({ cursor: undefined })}>First stores</a>`}
+        ${value.next && html`<a class="button" href=${link({ cursor: value.next })}>More stores</a>`}
+      </div>`}`;
+}
