@@ -143,7 +143,7 @@ fn photo<'a>(
         Some(Gap { area, ..*gap })
     };
     shelf.gaps = shelf.gaps.iter().filter_map(free).collect();
-    shelf.faults = faults::faults(recognised.photo.as_ref(), scene, &shelf);
+    shelf.faults = faults::faults(recognised, scene, &shelf);
     (shelf, clues)
 }
 

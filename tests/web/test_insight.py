@@ -107,15 +107,21 @@ def shelf(dice: random.Random, category: str) -> bytes:
         objects.append({"class": "display", "confidence": 0.9, "box": [50, 20, 400, 200]})
     if dice.random() < 0.3:
         words.append({**words[0], "text": "Offer", "box": [[45, 611], [70, 611], [70, 615], [45, 615]]})
-    if dice.random() < 0.2:
-        # A pack that may be a product that is lacking.
-        objects.append({"class": "product", "confidence": 0.95, "box": [left, 300, left + 95, 600]})
-    photo = {"width": 2000, "height": 1000, "sharpness": 0.8, "brightness": 0.5, "glare": 0}
+    # A blurred photo leaves open what it lacks.
+    sharpness = 0.1 if dice.random() < 0.15 else 0.8
+    photo = {"width": 2000, "height": 1000, "sharpness": sharpness, "brightness": 0.5, "glare": 0}
     return json.dumps({"objects": objects, "words": words, "photo": photo, "finds_displays": True}).encode()
 
 
 def submit(
-    cluster: Cluster, dice: random.Random, visit: str, store: str, day: datetime.date, categories: list[str], *flags: str) -> None:
+    cluster: Cluster,
+    dice: random.Random,
+    visit: str,
+    store: str,
+    day: datetime.date,
+    categories: list[str],
+    *flags: str,
+) -> None:
     listed = cluster.folder / "photos.txt"
     listed.write_text("".join(cluster.photos.add(shelf(dice, one)) + "\n" for one in categories))
     labels = [word for label in [f"visit={visit}", f"store={store}", f"date={day}"] for word in ["--label", label]]
@@ -200,7 +206,8 @@ def test_the_export_has_the_newest_revision_of_each_report(office: Office) -> No
 
 
 def expected(
-    db: Database, view: str, period: str, by: list[str], filters: dict[str, str], pair: str = "") -> dict[tuple[Any, ...], Any]:
+    db: Database, view: str, period: str, by: list[str], filters: dict[str, str], pair: str = ""
+) -> dict[tuple[Any, ...], Any]:
     """Each figure of each row as {(period, key, figure): (value, denominator)}, by the definitions of the manual.
 
     `pair` names two periods in SQL. Then only what both have of the same store counts.
@@ -245,7 +252,9 @@ def expected(
         shelf_keys = ", ".join(["period", *(name for name in by if name not in ("brand", "product"))])
         places = matching({name: value for name, value in filters.items() if name not in ("brand", "product")})
         whose = matching(filters) + ("" if {"brand", "product"} & {*by, *filters} else " and own")
-        once = f"(from {shelves} where {places} qualify row_number() over (partition by day, visit, category, scene) = 1)"
+        once = (
+            f"(from {shelves} where {places} qualify row_number() over (partition by day, visit, category, scene) = 1)"
+        )
         totals = f"(select {shelf_keys}, sum(category_facings) as total from {once} group by all)"
         packs = shelves
         if "product" in by:
@@ -257,7 +266,12 @@ def expected(
         if {"brand", "product"} & {*by}:
             facings = f"(select {keys}, sum(facings) as n from {packs} where {whose} group by all)"
         queries = {"share": f"select {keys}, n / total, total from {facings} join {totals} using ({shelf_keys})"}
-        queries["uncertain"] = figure(f"(from {packs} where {whose})", "sum(facings * uncertain::int) / sum(facings)", "sum(facings)", "sum(facings) > 0")
+        queries["uncertain"] = figure(
+            f"(from {packs} where {whose})",
+            "sum(facings * uncertain::int) / sum(facings)",
+            "sum(facings)",
+            "sum(facings) > 0",
+        )
         if "product" not in by:
             agreed = f"(from {shelves} where target is not null and {whose})"
             queries["targets_met"] = share_of(agreed, "facings / category_facings >= target - 1e-9")
@@ -278,11 +292,15 @@ def expected(
         queries = {
             "distribution": {
                 "distribution": share_of(stock, "status = 'present'"),
-                "must_stock": share_of(must, "status = 'present'"),"distribution_at_least": share_of(found, "status = 'present'"), "must_stock_at_least": share_of(due, "status = 'present'"),
+                "must_stock": share_of(must, "status = 'present'"),
+                "distribution_at_least": share_of(found, "status = 'present'"),
+                "must_stock_at_least": share_of(due, "status = 'present'"),
             },
             "availability": {
                 "availability": share_of(must, "status = 'present'"),
-                "out_of_stock": share_of(must, missing),"availability_at_least": share_of(due, "status = 'present'"), "out_of_stock_at_most": share_of(due, "status != 'present'"),
+                "out_of_stock": share_of(must, missing),
+                "availability_at_least": share_of(due, "status = 'present'"),
+                "out_of_stock_at_most": share_of(due, "status != 'present'"),
                 "checked": share_of(listed, "status != 'not-checked'"),
             },
             "prices": {
@@ -387,8 +405,11 @@ def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> N
             asked = {"period": period, "by": by, "limit": "10000"}
             answer = client.get(f"/v1/insight/{view}", params=asked).raise_for_status().json()
             want = {
-                (row["period"], *(row["key"][name] for name in answer["by"]), figure + ending): one[field] for row in answer["rows"] for figure, one in row["figures"].items()
-                for field, ending in [("value", ""), ("open", "_open")] if field in one and ("open" in one) == ("open" in title)
+                (row["period"], *(row["key"][name] for name in answer["by"]), figure + ending): one[field]
+                for row in answer["rows"]
+                for figure, one in row["figures"].items()
+                for field, ending in [("value", ""), ("open", "_open")]
+                if field in one and ("open" in one) == ("open" in title)
             }
             result, keys = db.sql(query), 1 + len(answer["by"])
             got = {
@@ -402,7 +423,9 @@ def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> N
         changes = db.sql(sql["What changed"].replace("'1' MONTH", f"'1' {period}")).fetchall()
         day = min(row[0] for row in changes)
         rows = client.get(f"/v1/insight/availability?by=product&period={period}&from={day}&to={day}").json()["rows"]
-        same = {row["key"]["product"]: row["figures"].get("availability_at_least", {}).get("same_stores") for row in rows}
+        same = {
+            row["key"]["product"]: row["figures"].get("availability_at_least", {}).get("same_stores") for row in rows
+        }
         assert {sku: (one["before"], one["value"]) for sku, one in same.items() if one} == {
             row[1]: pytest.approx(row[2:], abs=1e-6) for row in changes if row[0] == day and None not in row
         }

@@ -131,13 +131,16 @@ def newest(cluster: Cluster, view: str, **query: str) -> list[dict[str, Any]]:
 def check_figures(place: Locator, row: dict[str, Any]) -> None:
     """The place shows each figure of the row with its denominator."""
     assert row["figures"]
-    for name, figure in row["figures"].items():
+    # A bound takes the place of its plain figure.
+    for name, figure in {name.split("_at_")[0]: one for name, one in sorted(row["figures"].items())}.items():
         value = Decimal(str(figure["value"]))
         if name in ["median", "lowest", "highest"]:
             shown = f"{value.quantize(Decimal('0.01'), ROUND_HALF_UP)} {row['key']['currency']}"
         else:
             shown = f"{(value * 100).quantize(Decimal('0.1'), ROUND_HALF_UP)}%"
         part = f"{figure['count']:,} of" if "count" in figure else "from"
+        if figure.get("open"):
+            part = rf"[\d,]+ \w+, {figure['open']:,} open, of"
         expect(place.locator(f"[data-figure={name}] .value")).to_have_text(shown)
         expect(place.locator(f"[data-figure={name}] .basis")).to_have_text(re.compile(f"^{part} {figure['of']:,} "))
 
@@ -198,8 +201,8 @@ def test_filters_are_in_the_address_and_the_visits_add_up_to_their_figure(
         page.locator(".breakdown").get_by_role("button", name="Download CSV").click()
     assert saved.value.suggested_filename == f"invented-availability-{total['period']}.csv"
     lines = csv.DictReader(saved.value.path().read_text("utf-8-sig").splitlines())
-    figure = total["figures"]["availability"]
-    assert sum(int(line["availability_of"] or 0) for line in lines) == figure["of"]
+    figure = total["figures"]["availability_at_least"]
+    assert sum(int(line["availability_at_least_of"] or 0) for line in lines) == figure["of"]
 
     page.locator(".tiles [data-figure=availability] a").press("Enter")
     dialog = page.get_by_role("dialog")
@@ -210,7 +213,7 @@ def test_filters_are_in_the_address_and_the_visits_add_up_to_their_figure(
         expect(dialog.locator(".pager small")).to_contain_text(f"{len(counted) + 1}–")
         expect(dialog.locator("tbody tr").first).to_be_visible()
         first = dialog.locator("tbody tr").first.inner_text()
-        counted += [[int(word) for word in text.split()[:3:2]] for text in dialog.locator(".basis").all_inner_texts()]
+        counted += [[int(text.split()[at]) for at in [0, -2]] for text in dialog.locator(".basis").all_inner_texts()]
         if not dialog.get_by_label("Next page").is_enabled():
             break
         dialog.get_by_label("Next page").click()

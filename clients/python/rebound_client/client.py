@@ -97,7 +97,12 @@ class Visit:
         self.client, self.id = client, id
 
     def upload(
-        self, photo: str | Path | bytes, *, id: str | None = None, replaces: str | None = None, scene: Scene | None = None
+        self,
+        photo: str | Path | bytes,
+        *,
+        id: str | None = None,
+        replaces: str | None = None,
+        scene: Scene | None = None,
     ) -> types.VisitPhoto:
         """Adds a photo from a file, or from its bytes. When this returns, the photo survives the loss of a server.
 
@@ -105,9 +110,13 @@ class Visit:
         """
         name, content = ("", photo) if isinstance(photo, bytes) else (Path(photo).name, Path(photo).read_bytes())
         id = id or (name if 0 < len(os.fsencode(name)) <= 64 else hashlib.sha256(content).hexdigest()[:32])
-        return self._put_photo(id, replaces, scene, content=content, headers={"Content-Type": "application/octet-stream"})
+        return self._put_photo(
+            id, replaces, scene, content=content, headers={"Content-Type": "application/octet-stream"}
+        )
 
-    def add_url(self, url: str, *, id: str, replaces: str | None = None, scene: Scene | None = None) -> types.VisitPhoto:
+    def add_url(
+        self, url: str, *, id: str, replaces: str | None = None, scene: Scene | None = None
+    ) -> types.VisitPhoto:
         """Adds a photo that workers fetch from `https://` or `s3://`."""
         return self._put_photo(id, replaces, scene, json={"url": url})
 

@@ -108,6 +108,19 @@ class ImportWarning(TypedDict):
     problem: str
 
 
+class InsightComparison(TypedDict):
+    """
+    A figure over what this period and the one before have both measured in the same store.
+    """
+
+    before: float
+    change: float
+    of: int
+    open: int
+    open_before: int
+    value: float
+
+
 class InsightFigure(TypedDict):
     """
     A number with what it rests on.
@@ -117,6 +130,8 @@ class InsightFigure(TypedDict):
     change: NotRequired[float | None]
     count: NotRequired[int | None]
     of: int
+    open: NotRequired[int | None]
+    same_stores: NotRequired[InsightComparison | None]
     target: NotRequired[float | None]
     value: float
 
@@ -737,6 +752,9 @@ class ReportRegion(TypedDict):
 ReportRow: TypeAlias = int
 
 
+ReportScene: TypeAlias = Literal['main', 'display', 'cooler', 'other']
+
+
 class ReportShare(TypedDict):
     category: str
     doubtful: NotRequired[ReportCount]
@@ -805,10 +823,13 @@ class Store1(TypedDict):
     A store. What the catalogue does not say is empty.
     """
 
+    address: str
     chain: str
     channel: str
+    city: str
     name: str
     region: str
+    rep: str
     store: str
 
 
@@ -876,12 +897,34 @@ class UnknownPackPage(TypedDict):
     packs: list[UnknownPack]
 
 
+class UnvisitedPage(StorePage):
+    """
+    A page of stores without a visit.
+    """
+
+    of: int
+    unvisited: int
+
+
 class VisitDone(TypedDict):
     """
     What the client has sent.
     """
 
     photos: NotRequired[int | None]
+
+
+class VisitFindings(TypedDict):
+    """
+    What a visit's report says, in short.
+    """
+
+    found: int
+    missing: int
+    of: int
+    open: int
+    score_at_least: NotRequired[float | None]
+    unanswered: int
 
 
 class VisitPhoto(TypedDict):
@@ -898,6 +941,7 @@ class VisitPhoto(TypedDict):
     job: str
     reason: NotRequired[str | None]
     replaces: NotRequired[str | None]
+    scene: NotRequired[str | None]
     state: PhotoState
 
 
@@ -912,6 +956,14 @@ class VisitPhotos(TypedDict):
 VisitState: TypeAlias = Literal['open', 'working', 'complete', 'partial']
 
 
+class VisitStore(TypedDict):
+    """
+    Where a visit belongs.
+    """
+
+    store: str
+
+
 class VisitSummary(TypedDict):
     """
     A visit as lists show it.
@@ -919,15 +971,18 @@ class VisitSummary(TypedDict):
 
     closes_at: NotRequired[str | None]
     date: str
+    findings: NotRequired[VisitFindings | None]
     held_until: NotRequired[str | None]
     id: str
     live_jobs: int
     name: str
     rep: NotRequired[str | None]
     report: NotRequired[int | None]
+    same_photos: NotRequired[list[str]]
     score: NotRequired[float | None]
     state: VisitState
     store: NotRequired[str | None]
+    store_name: NotRequired[str | None]
 
 
 class CatalogueContents(CatalogueRevision):
@@ -1166,6 +1221,7 @@ class Figures(TypedDict):
     displays: NotRequired[ReportRatioOrNull]
     out_of_stock: ReportRatioOrNull
     perfect_store: float | None
+    perfect_store_at_least: NotRequired[float | None]
     planogram_compliance: ReportRatioOrNull
     price_compliance: ReportRatioOrNull
     prices_read: ReportRatioOrNull
@@ -1311,6 +1367,7 @@ class ReportPriceCheck(TypedDict):
     agreed: float | None
     box: ReportBox
     name: str
+    offer: NotRequired[bool]
     ok: bool | None
     photo: ReportPhoto
     seen: ReportPrice
@@ -1337,6 +1394,19 @@ class ReportRetake(TypedDict):
     id: str
     photo: ReportPhoto
     text: str
+
+
+class ReportSection(TypedDict):
+    """
+    One category in one scene.
+    """
+
+    category: str
+    day: str
+    facings: NotRequired[dict[str, Any]]
+    places: ReportCount
+    scene: ReportScene
+    shares: NotRequired[list[ReportShare]]
 
 
 class ReportShelf(TypedDict):
@@ -1433,6 +1503,15 @@ class Inventory(TypedDict):
     settings: NotRequired[dict[str, str]]
 
 
+class Sections(TypedDict):
+    """
+    Which scenes and categories the visit has photographed. Missing in reports of earlier versions.
+    """
+
+    left_out: list[ReportSection]
+    photographed: list[ReportSection]
+
+
 class ReportAction(TypedDict):
     agreed: NotRequired[ReportPrice]
     answer: NotRequired[ReportAnswer]
@@ -1458,6 +1537,7 @@ class ReportPhotoShelf(TypedDict):
     failure: NotRequired[str]
     id: NotRequired[str]
     job: int
+    scene: NotRequired[ReportScene]
     shelf: ReportShelf | None
     task: int
     uri: str
@@ -1472,6 +1552,7 @@ class Report(TypedDict):
     all_checked: NotRequired[bool]
     assortment: NotRequired[list[AssortmentItem]]
     catalogue: int
+    checked_as: NotRequired[str]
     complete: bool
     day: str
     displays: NotRequired[list[ReportDisplayCheck]]
@@ -1494,6 +1575,7 @@ class Report(TypedDict):
     retakes: list[ReportRetake]
     revision: int
     sales_region: NotRequired[str]
+    sections: NotRequired[Sections]
     shares: list[ReportShare]
     shelves: list[ReportPhotoShelf]
     store: Store

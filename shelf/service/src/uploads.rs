@@ -91,13 +91,18 @@ async fn add(
         }
         None => return Err(ApiError::invalid("source", "must be a receipt or a URL")),
     };
+    let scene = if request.scene.is_empty() {
+        states::scene(&view, &request.replaces)
+    } else {
+        request.scene
+    };
     let photo = NewPhoto {
         id: request.photo.clone(),
         replaces: request.replaces,
         fingerprint,
         file: name.as_ref().and_then(Name::uploaded),
     };
-    let added = add_once(service, call, timeout_us, &view, photo, url, request.scene).await;
+    let added = add_once(service, call, timeout_us, &view, photo, url, scene.clone()).await;
     // Another file has this photo's id for good. After other errors, an earlier try with this file may still succeed.
     let is_spare = match &added {
         Ok(repeated) => *repeated,
@@ -108,7 +113,11 @@ async fn add(
     }
     let repeated = added?;
     let photos = states::of(service, call, &view, "", Some(&request.photo)).await;
-    let photo = photos.map_err(ApiError::after_write)?.pop();
+    let mut photo = photos.map_err(ApiError::after_write)?.pop();
+    // The view is older than a new photo's job.
+    if let Some(new) = photo.as_mut().filter(|_| !repeated) {
+        new.scene = scene;
+    }
     Ok(v1::AddUploadReply { photo, repeated })
 }
 
@@ -136,11 +145,7 @@ async fn add_once(
     let send_again = || ApiError::unavailable("the photo was not stored safely in time; send it again");
     let mut request = v1::AddPhotosRequest {
         replaces: photo.replaces.clone(),
-        scene: if scene.is_empty() {
-            states::scene(view, &photo.replaces)
-        } else {
-            scene
-        },
+        scene,
         ..Default::default()
     };
     match (url, photo.file) {

@@ -2,7 +2,7 @@
 
 use super::edges::Edges;
 use super::scene::Scene;
-use crate::seen::Photo;
+use crate::seen::{Object, Recognised};
 use crate::shelf::{Fault, Shelf};
 
 /// Minimum sharpness of a usable photo. On rendered photos with increasing blur, `shelf-text` read 94 % of the words at
@@ -17,11 +17,19 @@ const PACKS_LEAST: usize = 3;
 /// The top row is cut off if its visible height is less than this fraction of the smallest distance between two shelf
 /// edges. The fraction is small because a row of cans needs much less height than a row of bottles.
 const FIRST_ROW: f64 = 0.5;
+/// Each of these proves a shelf: so many boxes of a class with at least this confidence. On 13 photos of people,
+/// buildings and things, the detector of `shelf` saw up to 19 packs, but none of these. All of 29 shelves had one.
+const SIGNS_OF_SHELF: [(usize, &str, f64); 4] = [
+    (1, Object::PRODUCT, 0.75),
+    (3, Object::PRODUCT, 0.7),
+    (1, Object::TAG, 0.6),
+    (1, Object::GAP, 0.5),
+];
 
 /// What is wrong with a photo. Without the photo's measurements, only [`Fault::NoShelf`] can be found.
-pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, shelf: &Shelf) -> Vec<Fault> {
+pub fn faults(seen: &Recognised, scene: &Scene<'_>, shelf: &Shelf) -> Vec<Fault> {
     let is = |fault: Fault, is_so: bool| is_so.then_some(fault);
-    let measured = photo.map(|photo| {
+    let measured = seen.photo.map(|photo| {
         // Real photos nearly always cut off some packs.
         let is_cropped = if scene.packs.is_empty() {
             photo.height > 0 && is_cropped(&scene.edges, shelf, f64::from(photo.height))
@@ -36,7 +44,8 @@ pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, shelf: &Shelf) -> Vec<Fa
         ]
     });
     // A photo of a poster needs no shelf.
-    let has_nothing = shelf.displays.is_empty() && shelf.places().next().is_none();
+    let has_nothing =
+        shelf.displays.is_empty() && (shelf.places().next().is_none() || has_only_guesses(seen));
     let no_shelf = is(Fault::NoShelf, has_nothing);
     measured
         .into_iter()
@@ -44,6 +53,15 @@ pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, shelf: &Shelf) -> Vec<Fa
         .chain([no_shelf])
         .flatten()
         .collect()
+}
+
+/// True if a detector of packs has found only what it finds on any photo.
+fn has_only_guesses(seen: &Recognised) -> bool {
+    let is_seen = |&(least, class, confidence): &(usize, &str, f64)| {
+        let is_sure = |object: &&Object| object.class == class && object.confidence >= confidence;
+        seen.objects.iter().filter(is_sure).count() >= least
+    };
+    seen.compares_packs() && !SIGNS_OF_SHELF.iter().any(is_seen)
 }
 
 /// True if the photo's top and bottom cut off most of the packs that a detector has found.
@@ -91,7 +109,7 @@ mod tests {
     use super::super::tests::{Noise, Shop, USUAL};
     use super::*;
     use crate::read::Index;
-    use crate::seen::{Object, Recognised};
+    use crate::seen::Photo;
 
     fn faults_of(recognised: &Recognised) -> Vec<Fault> {
         shelf(recognised, &Index::default()).faults
@@ -151,6 +169,26 @@ mod tests {
             }),
             []
         );
+    }
+
+    #[test]
+    fn weak_boxes_alone_are_no_shelf() {
+        let with = |confidences: &[f64]| {
+            let pack = |(at, &confidence)| Object {
+                class: Object::PRODUCT.into(),
+                confidence,
+                area: [100 * at, 100, 100 * at + 90, 300].into(),
+                ..Object::default()
+            };
+            faults_of(&Recognised {
+                objects: (1..).zip(confidences).map(pack).collect(),
+                gallery: Some(Default::default()),
+                ..Recognised::default()
+            })
+        };
+        assert_eq!(with(&[0.73, 0.65, 0.65, 0.64]), [Fault::NoShelf]);
+        assert_eq!(with(&[0.72, 0.71, 0.71]), []);
+        assert_eq!(with(&[0.8]), []);
     }
 
     #[test]

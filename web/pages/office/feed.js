@@ -71,7 +71,7 @@ export function Feed({ address: { rep, store, state, day, cursor }, canChange })
       </div>`}
     </li>`;
   return html`<header class="head">
-      <div><h1>Visits</h1><p class="quiet">What the team has done, and what is still open.</p></div>
+      <div><h1>Team visits</h1><p class="quiet">What the team has done, and what is still open.</p></div>
       <${Segments} label="State" name="state" chosen=${state} choices=${[[undefined, "All"], ...Object.entries(STATES)]} />
     </header>
     <div class="row">

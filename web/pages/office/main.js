@@ -24,7 +24,7 @@ import { COMMON, VIEWS } from "./words.js";
 const MENU = {
   overview: "What changed",
   ...Object.fromEntries(Object.entries(VIEWS).map(([name, { title }]) => [name, title])),
-  feed: "Visits",
+  feed: "Team visits",
   unvisited: "Not visited",
   catalogue: "Catalogue",
   packs: "Unknown packs",

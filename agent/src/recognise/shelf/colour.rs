@@ -19,7 +19,7 @@ pub fn is_signal(photo: &RgbImage, tag: Area) -> bool {
             at(top, bottom, sample / SAMPLES),
         )];
         let [red, green, blue] = pixel.map(u32::from);
-        red >= 120 && 2 * blue < red && 8 * green < 9 * red
+        red >= 120 && 3 * blue < 2 * red && 8 * green < 9 * red
     };
     100 * (0..SAMPLES * SAMPLES).filter(is_coloured).count() as u32 >= COLOURED_LEAST * SAMPLES * SAMPLES
 }

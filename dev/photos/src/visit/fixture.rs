@@ -68,6 +68,8 @@ pub struct Stand<'a> {
     pub places: Vec<bool>,
     /// What the price tag says.
     pub price: Price,
+    /// True if that price is too low by mistake. Its tag must not look like an offer's.
+    pub is_too_cheap: bool,
     /// True if the product does not stand in its planned place.
     pub is_misplaced: bool,
     /// True if these packs have a deliberate problem, such as a wrong price. Later changes to the shelf then leave them
@@ -231,6 +233,7 @@ impl<'a> Shelf<'a> {
                 planned,
                 places: vec![true; facings as usize],
                 price: product.price(chain),
+                is_too_cheap: false,
                 is_misplaced: false,
                 is_planted: false,
             });

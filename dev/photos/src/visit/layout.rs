@@ -54,6 +54,11 @@ impl Print {
 
     fn tag(&self, stand: &Stand, look: TagColour) -> Tag {
         let price = stand.price.0;
+        let look = if stand.is_too_cheap {
+            TagColour::White
+        } else {
+            look
+        };
         let aside = if self.has_old_prices && look != TagColour::White {
             Some(Aside::OldPrice(self.amount(price + price / 4)))
         } else {

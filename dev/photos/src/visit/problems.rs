@@ -122,6 +122,7 @@ impl Problem {
                 let agreed = stand.price;
                 let seen = agreed.0.checked_add_signed(rng.pick(&WRONG_BY)? * coin)?;
                 stand.price = Price(seen);
+                stand.is_too_cheap = seen < agreed.0;
                 // A price is above 0.
                 (seen > 0).then_some(Task::CorrectPrice {
                     seen: stand.price,

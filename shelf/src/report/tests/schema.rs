@@ -9,10 +9,10 @@ use super::store::{Visited, catalogue};
 use crate::price::Price;
 use crate::report::{
     Cause, DisplayCheck, Language, Listing, NotChecked, Overlap, Presence, PriceNotChecked, Problem, Report,
-    Warning, WhyNoDisplays, WhyNoPrice, WhyNotChecked,
+    Section, Warning, WhyNoDisplays, WhyNoPrice, WhyNotChecked,
 };
 use crate::shelf::{Display, Fault, ItemRef};
-use crate::visit::{Answer, Outcome, Verdict};
+use crate::visit::{Answer, Outcome, SceneKind, Verdict};
 
 /// Compares values with a schema, and notes which of its parts they use. Knows the keywords that the published schema
 /// has.
