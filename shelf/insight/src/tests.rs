@@ -98,8 +98,10 @@ fn a_store_counts_once_by_its_latest_visit_that_checked() {
     let behind = ask(View::Distribution, json!({"by": "visit", "from": MONDAY}), &days).rows;
     assert_eq!(
         behind.iter().map(|row| &row.key["visit"]).collect::<Vec<_>>(),
-        ["b", "d"]
+        ["b", "d", "e"]
     );
+    assert_eq!(counts(&behind[2], "distribution_at_least"), (0, 1));
+    assert!(!behind[2].figures.contains_key("distribution"));
 }
 
 #[test]
