@@ -345,10 +345,10 @@ def test_a_figure_leads_to_its_visit_report_and_photos(office: Cluster, desktop:
     page, api = desktop, office.client()
     until("the visit's facts", lambda: api.get("/v1/insight/availability").json()["rows"], seconds=60)
     sign_in(page, office, "default", "view=availability")
-    expect(page.locator(".tiles [data-figure=out_of_stock] a")).to_have_text("1 of 4 checks")
+    expect(page.locator(".tiles [data-figure=out_of_stock] a")).to_have_text("1 missing, 1 open, of 5 checks")
     expect(page.locator(".tiles [data-figure=checked]")).to_contain_text("1 not checked")
     jam = page.locator(".breakdown tr", has_text="jam0")
-    expect(jam.locator("[data-figure=out_of_stock]")).to_have_text("Not checked")
+    expect(jam.locator("[data-figure=out_of_stock]")).to_contain_text("0 missing, 1 open, of 1")
     step(page, "one-visit")
 
     page.locator(".breakdown tr", has_text=MARKUP).locator("[data-figure=out_of_stock] a").click()

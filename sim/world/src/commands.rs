@@ -37,7 +37,7 @@ counters! {
     NeverJoined SetPolicy Freeze Thaw Ban QuarterOver Measured Billed Shadow WorkerResume UserSet UserRevoke
     SecretAdd Enrol SecretUsed AuditCalls AuditFor MemberMove Document DocumentSent Revoke Delegated
     SetSigningKey SignIn Sleep;
-    Visit(VisitCommand: Open Close Summarise)
+    Visit(VisitCommand: Open Close Summarise Move Delete)
     Upload(UploadCommand: Delete Configure)
     Past(PastCommand: Retire Recall)
     Roll(RollCommand: Begin Step Generation Load)

@@ -7,7 +7,7 @@ use rebound_core::command::{Command, Entry};
 use rebound_core::limits::UPLOAD_ADD_WITHIN;
 use rebound_core::reply::Reply;
 use rebound_core::state::uploads::{Fate, NewPhoto, UploadCommand, UploadId, UploadSettings};
-use rebound_core::state::visits::{ID_LABEL, label};
+use rebound_core::state::visits::{ID_LABEL, VisitCommand, label};
 use rebound_core::state::{Applied, State};
 use rebound_core::types::{EnvId, JobId, Time};
 
@@ -56,6 +56,19 @@ impl Uploads {
                         added: state.now(),
                         is_kept: true,
                     })?);
+                }
+            }
+            (Command::Visit(command), Ok(_)) => {
+                let VisitCommand::Delete { id, .. } = &**command else {
+                    return Ok(deleted);
+                };
+                for one in self
+                    .photos
+                    .iter_mut()
+                    .filter(|one| one.env == env && one.visit == *id)
+                {
+                    one.is_kept = false;
+                    deleted.push(one.job);
                 }
             }
             (Command::Upload(UploadCommand::Delete { visit, photo }), _) => {

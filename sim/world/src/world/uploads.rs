@@ -34,9 +34,9 @@ impl World {
         let oldest = if rng.chance(ODD_PPM) { 0 } else { newest };
         let visit = format!("round {}", rng.within(oldest, newest));
         let (env, now) = (state.environments.find(environment), state.now());
-        let is_new = env.is_none_or(|env| state.visit(env, &visit).is_none());
+        let store = env.and_then(|env| Some(state.visit(env, &visit)?.store.clone()));
         let request = match rng.within(0, 9) {
-            _ if is_new => {
+            _ if store.is_none() => {
                 let open = OpenVisit {
                     id: visit.clone(),
                     name: visit,
@@ -54,6 +54,17 @@ impl World {
                 let photo = (!rng.chance(ODD_PPM)).then(|| photo_id(rng));
                 UploadCommand::Delete { visit, photo }.into_request()
             }
+            3 if rng.chance(ODD_PPM) => VisitCommand::Move {
+                id: visit,
+                from: store.unwrap_or_default(),
+                to: format!("store {}", rng.within(0, 2)),
+            }
+            .into_request(),
+            4 if rng.chance(ODD_PPM) => VisitCommand::Delete {
+                id: visit,
+                send: false,
+            }
+            .into_request(),
             _ => self.photo_job(rng, visit, now).into_request(),
         };
         self.send_request(leader, Requester::Rep(environment), 0, SECOND, request);
