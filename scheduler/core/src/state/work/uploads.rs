@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::visits::{ID_LABEL, VisitKey, VisitRef, label};
 use crate::command::Open;
-use crate::limits::{UPLOAD_QUOTA_BYTES, UPLOAD_RETENTION, UPLOAD_RETENTION_MAX, VISIT_PHOTOS_MAX};
+use crate::limits::{
+    UPLOAD_ADD_WITHIN, UPLOAD_QUOTA_BYTES, UPLOAD_RETENTION, UPLOAD_RETENTION_MAX, VISIT_PHOTOS_MAX,
+};
 use crate::records::table::Table;
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
@@ -82,6 +84,8 @@ pub enum Presence {
     Deleted,
     /// It was deleted before a stored report had it, and counts for nothing.
     Withdrawn,
+    /// Its visit is deleted. The row stays only until its receipt is too old, so that no other photo gets the file.
+    Orphaned,
 }
 
 impl VisitPhoto {
@@ -148,6 +152,8 @@ struct Index {
     /// The visits with kept files, by when the oldest was added.
     oldest: BTreeSet<(EnvId, Time, String)>,
     used: BTreeMap<EnvId, Used>,
+    /// The deleted visits that still have rows, by when these may go.
+    orphans: BTreeSet<(Time, VisitKey)>,
 }
 
 impl Index {
@@ -162,6 +168,8 @@ impl Index {
             .iter()
             .filter_map(|one| Some((one.sent.file?.id, one.owner(*env))));
         self.files.extend(files);
+        self.orphans
+            .extend(orphaned_until(photos).map(|until| (until, (*env, visit.clone()))));
         if let Some((oldest, own)) = kept(photos) {
             self.oldest.insert((*env, oldest, visit.clone()));
             let used = self.used.entry(*env).or_default();
@@ -173,6 +181,9 @@ impl Index {
         for file in photos.iter().filter_map(|one| one.sent.file) {
             self.files.remove(&file.id);
         }
+        if let Some(until) = orphaned_until(photos) {
+            self.orphans.remove(&(until, (*env, visit.clone())));
+        }
         if let Some((oldest, own)) = kept(photos) {
             self.oldest.remove(&(*env, oldest, visit.clone()));
             let used = self.used.entry(*env).or_default();
@@ -182,6 +193,14 @@ impl Index {
             }
         }
     }
+}
+
+/// When the last receipt of a deleted visit is too old; `None` if the visit exists.
+fn orphaned_until(photos: &[VisitPhoto]) -> Option<Time> {
+    let orphans = photos.iter().take_while(|one| one.presence == Presence::Orphaned);
+    orphans
+        .filter_map(|one| Some(Time(one.sent.file?.id.at.0.saturating_add(UPLOAD_ADD_WITHIN))))
+        .max()
 }
 
 /// When the oldest kept file was added, and how many there are; `None` if there is none.
@@ -207,7 +226,10 @@ impl Uploads {
 
     /// The photos of a visit, in the order of their arrival.
     pub fn of(&self, visit: &VisitKey) -> &[VisitPhoto] {
-        self.photos.get(visit).map_or(&[], Vec::as_slice)
+        self.photos
+            .get(visit)
+            .filter(|photos| orphaned_until(photos).is_none())
+            .map_or(&[], Vec::as_slice)
     }
 
     /// True if this job's photo counts for nothing.
@@ -265,6 +287,17 @@ impl Uploads {
             }
             self.deleted.push_back((key.0, file));
         }
+    }
+
+    /// Deletes the photos of a visit that is being deleted.
+    pub(super) fn orphan(&mut self, key: &VisitKey) {
+        self.delete(key, |_| Presence::Deleted);
+        self.update(key, |photos| {
+            photos.retain(|one| one.sent.file.is_some());
+            for photo in photos {
+                photo.presence = Presence::Orphaned;
+            }
+        });
     }
 
     /// Forgets the photos of an archived visit, unless one still has its file.
@@ -394,9 +427,17 @@ impl State {
         self.outages.after(from, self.uploads.settings(env).retention)
     }
 
-    /// A visit with a file that has expired at `now`.
+    /// A visit with a file that has expired at `now`, or a deleted one whose receipts have.
     pub(crate) fn expired_upload(&self, now: Time) -> Option<VisitKey> {
-        let Index { used, oldest, .. } = &self.uploads.index;
+        let Index {
+            used,
+            oldest,
+            orphans,
+            ..
+        } = &self.uploads.index;
+        if let Some((_, key)) = orphans.first().filter(|(until, _)| *until <= now) {
+            return Some(key.clone());
+        }
         used.keys().find_map(|&env| {
             let (_, added, visit) = oldest.range((env, Time(0), String::new())..).next()?;
             (self.upload_expires(env, *added) <= now).then(|| (env, visit.clone()))
@@ -409,6 +450,10 @@ impl State {
             && let Some(key) = self.expired_upload(context.at)
         {
             *rows -= 1;
+            if self.uploads.of(&key).is_empty() {
+                self.uploads.forget(&key);
+                continue;
+            }
             let photos = self.uploads.of(&key).iter();
             let due = photos
                 .filter(|one| one.file().is_some() && self.upload_expires(key.0, one.added) <= context.at);
@@ -507,6 +552,10 @@ impl State {
         uploads.photos.check();
         assert_eq!(uploads.index, Index::of(&uploads.photos), "index of uploads");
         for (key, photos) in uploads.photos.iter() {
+            if orphaned_until(photos).is_some() {
+                assert!(self.visits.table.get(key).is_none(), "{key:?} is deleted");
+                continue;
+            }
             let visit = self.visits.table.get(key).expect("photos have a visit");
             assert!(
                 !visit.archived || kept(photos).is_some(),

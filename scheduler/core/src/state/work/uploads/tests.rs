@@ -5,7 +5,7 @@ use crate::limits::{RETENTION, VISIT_IDLE};
 use crate::state::work::jobs::Phase;
 use crate::state::work::visits::{OpenVisit, VISIT_LABEL, VisitCommand};
 use crate::types::{Caller, TraceId};
-use crate::version::WEB;
+use crate::version::{SUPERVISION, WEB};
 
 /// The log of a cluster with the open visit `monday`. It checks the state after each entry, and loads it again, as a new
 /// leader may.
@@ -268,4 +268,22 @@ fn deleted_files_are_named_only_if_all_are_remembered() {
     let named = vec![("north".to_owned(), UploadedFile { id, digest })];
     let after = [0, 1, 2, 3].map(|count| log.state.uploads_deleted_after(count));
     assert_eq!(after, [None, Some(named), Some(Vec::new()), None]);
+}
+
+#[test]
+fn no_photo_can_get_the_file_of_a_deleted_visit() {
+    let mut log = Log::new();
+    log.apply(Command::FinalizeUpgrade { to: SUPERVISION }).unwrap();
+    let file = log.store();
+    log.add("a", 1, file).unwrap();
+    log.visit(VisitCommand::Delete {
+        id: "monday".into(),
+        send: false,
+    });
+    log.add("a", 1, file).unwrap_err();
+    for _ in 0..2 {
+        log.pass(UPLOAD_ADD_WITHIN / 2);
+        assert_eq!(log.state.fate(file), Fate::Delete);
+    }
+    assert!(log.state.uploads.photos.is_empty());
 }

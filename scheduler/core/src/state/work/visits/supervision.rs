@@ -9,7 +9,6 @@ use crate::command::{Finish, Part};
 use crate::limits::REPORT_LASTS;
 use crate::reply::CommandError;
 use crate::state::work::past::DOCUMENTS;
-use crate::state::work::uploads::Presence;
 use crate::state::{Context, State};
 use crate::types::EnvId;
 
@@ -90,8 +89,7 @@ impl State {
             self.documents.remove_before(context, env, &name, u64::MAX);
             self.documents.drop_upload(context, &(env, name));
         }
-        self.uploads.delete(key, |_| Presence::Deleted);
-        self.uploads.forget(key);
+        self.uploads.orphan(key);
         self.visits.remove(key);
         self.past.begin_epoch(env);
         self.update_due(key);
