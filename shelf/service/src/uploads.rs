@@ -21,7 +21,7 @@ use rebound_service::jobs::open_job;
 use rebound_service::{ApiError, CallContext, ErrorCode, calls};
 
 use crate::service::ShelfService;
-use crate::shelf::{check_photos_of_rep, job_of_visit};
+use crate::shelf::{check_photos_of_rep, check_scene, job_of_visit};
 
 mod receive;
 mod states;
@@ -53,6 +53,7 @@ async fn check(
         .visit(call, request.timeout_us, VisitRef::Id(request.visit))
         .await?;
     check_length(request.bytes)?;
+    check_scene(&view, &request.scene)?;
     let query = CheckPhoto {
         visit: view.row.id,
         photo: request.photo,
@@ -90,13 +91,18 @@ async fn add(
         }
         None => return Err(ApiError::invalid("source", "must be a receipt or a URL")),
     };
+    let scene = if request.scene.is_empty() {
+        states::scene(&view, &request.replaces)
+    } else {
+        request.scene
+    };
     let photo = NewPhoto {
         id: request.photo.clone(),
         replaces: request.replaces,
         fingerprint,
         file: name.as_ref().and_then(Name::uploaded),
     };
-    let added = add_once(service, call, timeout_us, &view, photo, url).await;
+    let added = add_once(service, call, timeout_us, &view, photo, url, scene.clone()).await;
     // Another file has this photo's id for good. After other errors, an earlier try with this file may still succeed.
     let is_spare = match &added {
         Ok(repeated) => *repeated,
@@ -107,7 +113,11 @@ async fn add(
     }
     let repeated = added?;
     let photos = states::of(service, call, &view, "", Some(&request.photo)).await;
-    let photo = photos.map_err(ApiError::after_write)?.pop();
+    let mut photo = photos.map_err(ApiError::after_write)?.pop();
+    // The view is older than a new photo's job.
+    if let Some(new) = photo.as_mut().filter(|_| !repeated) {
+        new.scene = scene;
+    }
     Ok(v1::AddUploadReply { photo, repeated })
 }
 
@@ -119,6 +129,7 @@ async fn add_once(
     view: &VisitView,
     photo: NewPhoto,
     url: Option<String>,
+    scene: String,
 ) -> Result<bool, ApiError> {
     let query = CheckPhoto {
         visit: view.row.id.clone(),
@@ -134,6 +145,7 @@ async fn add_once(
     let send_again = || ApiError::unavailable("the photo was not stored safely in time; send it again");
     let mut request = v1::AddPhotosRequest {
         replaces: photo.replaces.clone(),
+        scene,
         ..Default::default()
     };
     match (url, photo.file) {

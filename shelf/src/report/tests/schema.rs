@@ -9,10 +9,10 @@ use super::store::{Visited, catalogue};
 use crate::price::Price;
 use crate::report::{
     Cause, DisplayCheck, Language, Listing, NotChecked, Overlap, Presence, PriceNotChecked, Problem, Report,
-    Warning, WhyNoDisplays, WhyNoPrice, WhyNotChecked,
+    Section, Warning, WhyNoDisplays, WhyNoPrice, WhyNotChecked,
 };
 use crate::shelf::{Display, Fault, ItemRef};
-use crate::visit::{Answer, Outcome, Verdict};
+use crate::visit::{Answer, Outcome, SceneKind, Verdict};
 
 /// Compares values with a schema, and notes which of its parts they use. Knows the keywords that the published schema
 /// has.
@@ -224,6 +224,16 @@ fn everything() -> Report {
     };
     report.prices_not_checked = whys.map(price).into();
     report.sales_region = "North".into();
+    report.checked_as = Some("8".into());
+    report.prices[0].offer = true;
+    report.shelves[0].scene = Some(SceneKind::Other);
+    let section = |scene| Section {
+        scene,
+        facings: [("oat".into(), 2)].into(),
+        shares: report.shares.clone(),
+        ..report.sections.photographed[0].clone()
+    };
+    report.sections.left_out = SceneKind::NAMED.map(section).into();
     let statuses = [
         Presence::Present,
         Presence::Missing,
