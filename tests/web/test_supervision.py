@@ -13,7 +13,7 @@ import pytest
 from conftest import clusters
 from harness import Cluster, until
 from PIL import Image, ImageDraw
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Page, Route, expect
 from rebound_client import Client, Visit
 from rebound_client.client import Scene
 from test_office import DETECTOR, MARKUP, jpeg, settle, sign_in, write
@@ -113,11 +113,13 @@ def test_open_questions_show_everywhere_until_they_are_answered(
     report, counts = team.visit("a", "102", (RIVALS, None)), "2 found, 8 open, of 10"
     assert (report["figures"]["availability"]["share"], len(report["questions"])) == (1, 8)
     assert team.view("availability", "availability_at_least", "store") == {"102": (2, 10)}
-    for command in ["report a", "visit list", "insight availability", "insight distribution"]:
+    for command in ["report a", "visit list", "insight availability", "insight distribution --no-compare"]:
         printed = team.run(*command.split())
         assert counts in printed
         assert "100" not in printed
     office, rep = new_page(), new_page()
+    # An older leader refuses this parameter.
+    office.route(re.compile("compare=false"), lambda route: route.fulfill(status=400, json={}))
     sign_in(office, team.cluster, team.environment)
     expect(office.locator("[data-figure=availability]")).to_contain_text(re.compile(f"at least 20.0%.*{counts}"))
     expect(office.locator("[data-figure=score]")).to_contain_text("0 scored, 1 open")
@@ -142,6 +144,13 @@ def test_open_questions_show_everywhere_until_they_are_answered(
     rep.get_by_role("link", name="New visit").click()
     expect(rep.locator(".stores li")).to_contain_text(["Mill Lane 7, Kiel", "Quay 1, Ulm", "103"])
     step(rep, "rep-stores")
+
+    def move_before_the_repeat(route: Route) -> None:
+        with team.client("rep") as client:
+            client.open_visit("101", id=route.request.url.rsplit("/", 1)[1])
+        route.continue_()
+
+    rep.context.route(re.compile(r"/v1/visits/[^/?]+$"), move_before_the_repeat, times=1)
     rep.locator(".stores button").first.click()
     rep.get_by_role("button", name="Cooler").click()
     rep.locator("input[multiple]").set_input_files({"name": "a", "mimeType": "image/jpeg", "buffer": team.shelf(AISLE)})
@@ -163,6 +172,14 @@ def test_photos_merge_and_replace_only_within_their_scene(team: Team) -> None:
     assert api.put("/v1/visits/c/photos/2?scene=roof", content=photo).json()["field"] == "scene"
     first = api.get("/v1/visits/c/photos").json()["photos"][0]["id"]
     assert api.put(f"/v1/visits/c/photos/2?replaces={first}", content=photo).json()["scene"] == "display"
+
+
+def test_a_moved_or_deleted_visit_leaves_no_section_at_its_store(team: Team) -> None:
+    for store, command in [("101", "move a101 --store 103"), ("102", "delete a102 --yes")]:
+        team.visit(f"a{store}", store, (AISLE, None))
+        assert team.visit(f"b{store}", store, (RIVALS, "display"))["sections"]["left_out"][0]["visit"] == f"a{store}"
+        team.run("visit", *command.split())
+        assert team.visit(f"c{store}", store, (RIVALS, "display"))["sections"]["left_out"] == []
 
 
 def test_a_supervisor_sees_a_photo_of_two_visits_and_moves_and_deletes_them(

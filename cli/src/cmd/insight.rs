@@ -103,6 +103,9 @@ pub struct ViewArgs {
     /// How many rows to skip
     #[arg(long, value_name = "COUNT")]
     offset: Option<u32>,
+    /// Leave out the change in the same stores. That is faster while a period runs
+    #[arg(long)]
+    no_compare: bool,
     /// Print CSV for a spreadsheet
     #[arg(long)]
     csv: bool,
@@ -215,10 +218,11 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         sort,
         limit,
         offset,
+        no_compare,
         csv,
     } = args;
     let query = Query {
-        compare: None,
+        compare: no_compare.then_some(false),
         by,
         period,
         from,

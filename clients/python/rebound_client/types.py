@@ -1407,6 +1407,7 @@ class ReportSection(TypedDict):
     places: ReportCount
     scene: ReportScene
     shares: NotRequired[list[ReportShare]]
+    visit: NotRequired[str]
 
 
 class ReportShelf(TypedDict):

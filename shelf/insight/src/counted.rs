@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::groups::Codes;
+
 /// Why a scan reads a period.
 ///
 /// A comparison counts only what both periods have of the same store: a product, a price, a section or a score. So it
@@ -22,6 +24,9 @@ pub(crate) enum Pass {
 #[derive(Clone, Default)]
 pub(crate) struct Marks {
     pub is_visited: bool,
+    /// The group of the store's latest visit; `None` if a filter rejects it. A comparison counts all visits of both
+    /// periods there, so a new rep or region is no change.
+    pub group: Option<Codes>,
     bits: Vec<u64>,
 }
 

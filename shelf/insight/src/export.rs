@@ -67,8 +67,13 @@ fn evidence(table: Table, column: &str) -> Option<Evidence> {
     })
 }
 
+/// Flags that facts of earlier builds lack. Their visits have no `unanswered`, also after a merge.
+const LATER_FLAGS: [&str; 3] = ["offer", "in_doubt", "spot_check"];
+
 fn is_optional((table, name, kind): Column) -> bool {
-    matches!(kind, Kind::Scaled(_) | Kind::MaybeCount) || evidence(table, name).is_some()
+    matches!(kind, Kind::Scaled(_) | Kind::MaybeCount)
+        || evidence(table, name).is_some()
+        || LATER_FLAGS.contains(&name)
 }
 
 /// One column of an export of `table`, for these visits.
@@ -88,6 +93,12 @@ fn cells(
         let both = file.column(from, one)?.into_iter().zip(file.column(from, other)?);
         for (cell, (one, other)) in column.iter_mut().zip(both) {
             *cell = cell.filter(|_| is_checked(one, other));
+        }
+    }
+    if LATER_FLAGS.contains(&name) {
+        let unanswered = file.column(Table::Visits, "unanswered")?;
+        for visit in visits.iter().filter(|visit| unanswered[**visit] == 0) {
+            column[file.rows(from, *visit)].fill(None);
         }
     }
     let rows = visits

@@ -61,7 +61,7 @@ impl Builder {
                 Cell::scaled(Some(stock.total)),
                 Cell::scaled(Some(report.unanswered())),
                 Cell::fraction(report.score_at_least()),
-                Cell::of(report.sections.is_spot_check()),
+                Cell::of(report.is_spot_check()),
             ],
         );
     }

@@ -205,19 +205,22 @@ impl Scan {
             let store = file.visits.code(Dimension::Store, index);
             // Each visit without a store counts as a store of its own, which no other period has.
             marks[0] = Marks::default();
-            marks[store as usize].is_visited = store > 0;
             let other = other_marks.as_ref().and_then(|all| all.get(store as usize));
             let other = (pass > Pass::Marks).then(|| other.unwrap_or(&nothing));
+            let group = match other {
+                Some(other) => other.group,
+                None => self.of_visits.key(key, &file.visits, index).map(|key| key.codes),
+            };
+            let own = &mut marks[store as usize];
+            if !own.is_visited {
+                (own.is_visited, own.group) = (store > 0, group);
+            }
             let visit = Visit {
-                key: self
-                    .of_visits
-                    .key(key, &file.visits, index)
-                    .filter(|_| pass != Pass::Marks),
+                key: group
+                    .filter(|_| pass != Pass::Marks)
+                    .map(|codes| Key { codes, ..key }),
                 store,
-                counted: Counted {
-                    marks: &mut marks[store as usize],
-                    other,
-                },
+                counted: Counted { marks: own, other },
                 file,
                 index,
                 rows: day.files[at].rows(table, index),

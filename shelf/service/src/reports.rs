@@ -1,6 +1,8 @@
 //! Computes the report of a visit, and writes it as the next revision of the visit's document. Start with
 //! [`Reports::current`]; [`next_step`] decides what it does.
 
+use std::collections::BTreeSet;
+
 use rebound_core::command::Finish;
 use rebound_core::limits::REPORT_LASTS;
 use rebound_core::query::{GetVisit, GetVisitBefore, JobView, VisitView};
@@ -20,7 +22,7 @@ use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
 use crate::pictures::Pictures;
 use crate::results::{photos_of, with_outcome};
-use crate::revisions::{Made, Revisions};
+use crate::revisions::{Made, Revisions, unpack};
 use crate::threads::Threads;
 
 mod findings;
@@ -100,6 +102,17 @@ impl Reports {
         let (revisions, environment) = (self.revisions.clone(), environment.to_owned());
         let parse = move || revisions.parse(&environment, &view.row.id, &made);
         Ok(Findings::of(&self.threads.in_turn(parse).await??))
+    }
+
+    /// What the newest stored report says, for one whose note lacks that. `None` if it cannot be read.
+    pub async fn stored_findings(&self, environment: &str, id: &str) -> Option<Findings> {
+        let name = format!("{REPORT}{id}");
+        let content = self.documents.open(environment, &name, 0).await.ok()??.content;
+        let parse = move || -> Option<Findings> {
+            let report: Report = serde_json::from_slice(&unpack(&content).ok()?).ok()?;
+            Some(Findings::of(&report))
+        };
+        self.threads.in_turn(parse).await.ok()?
     }
 
     /// Does the work of [`Self::current`].
@@ -212,7 +225,7 @@ impl Reports {
         Ok(self.threads.in_turn(compute).await?)
     }
 
-    /// The report of the store's visit before this one.
+    /// The report of the store's visit before this one, without the sections of visits that were moved or deleted.
     async fn last_report(
         &self,
         environment: &str,
@@ -223,10 +236,28 @@ impl Reports {
             store: row.record.store.clone(),
             date: row.record.date,
         };
-        match self.documents.read(environment, before).await? {
-            Some(last) => self.revisions.report(environment, &last, 0).await.map(Some),
-            None => Ok(None),
+        let Some(last) = self.documents.read(environment, before).await? else {
+            return Ok(None);
+        };
+        let mut last = self.revisions.report(environment, &last, 0).await?;
+        let mut sources: BTreeSet<String> = last
+            .sections
+            .left_out
+            .iter()
+            .map(|one| one.visit.clone())
+            .collect();
+        sources.remove("");
+        for id in sources {
+            let visit = VisitRef::Id(id.clone());
+            let is_here = match self.documents.read(environment, GetVisit { visit }).await {
+                Ok(source) => source.row.record.store == row.record.store,
+                Err(NodeError::Unreadable(_)) => true,
+                Err(why) if matches!(why.rejection(), Some(CommandError::Missing { .. })) => false,
+                Err(why) => return Err(why),
+            };
+            last.sections.left_out.retain(|one| is_here || one.visit != id);
         }
+        Ok(Some(last))
     }
 
     /// Stores a report of the visit as it was in `view`. If another revision was written meanwhile, returns that one.

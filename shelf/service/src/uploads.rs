@@ -53,7 +53,7 @@ async fn check(
         .visit(call, request.timeout_us, VisitRef::Id(request.visit))
         .await?;
     check_length(request.bytes)?;
-    check_scene(&view, &request.scene)?;
+    check_scene(&request.scene)?;
     let query = CheckPhoto {
         visit: view.row.id,
         photo: request.photo,

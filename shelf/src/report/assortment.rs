@@ -184,7 +184,12 @@ impl Report {
         let is_photographed = || {
             let found = self.not_checked.binary_search_by(|one| one.sku.cmp(sku));
             !found.is_ok_and(|at| self.not_checked[at].why == WhyNotChecked::CategoryNotPhotographed)
-                && self.shares.iter().any(|share| share.category == *category)
+                && (self.shares.iter().any(|share| share.category == *category)
+                    || self
+                        .sections
+                        .photographed
+                        .iter()
+                        .any(|one| one.category == *category))
                 && !self.sections.leave_out(sku, category)
         };
         product.status == Presence::NotChecked

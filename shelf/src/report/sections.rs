@@ -26,6 +26,9 @@ pub struct Section {
     pub category: String,
     /// When it was photographed.
     pub day: Date,
+    /// The id of the visit that photographed it, once it is handed on.
+    #[serde(skip_serializing_if = "String::is_empty", default)]
+    pub visit: String,
     /// Its facings, and as many as fit into its gaps.
     pub places: u32,
     /// The facings of each product, in a display or a cooler.
@@ -34,6 +37,14 @@ pub struct Section {
     /// Its shares, if the visit has the category in several scenes. Otherwise they are those of the report.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub shares: Vec<Share>,
+}
+
+impl Section {
+    /// True if photos with these products show this cooler too: most of what stood only there, if anything did.
+    fn is_among(&self, seen: &BTreeSet<&str>) -> bool {
+        let found = self.facings.keys().filter(|sku| seen.contains(sku.as_str()));
+        2 * found.count() > self.facings.len() || (self.facings.is_empty() && !seen.is_empty())
+    }
 }
 
 /// The sections of a store.
@@ -87,6 +98,14 @@ impl Sections {
             if all.keys().any(|other| other.0 == category && other.1 != kind) {
                 section.shares = shares::shares(scene, packs.iter().copied(), overlaps);
             }
+            if section.scene == Main {
+                let unnamed = packs
+                    .iter()
+                    .filter(|pack| !visit.scenes.contains_key(&photo(pack).job));
+                let seen: BTreeSet<&str> = unnamed.filter_map(|pack| pack.facing.sku.as_deref()).collect();
+                left_out
+                    .retain(|one| !(one.scene == Cooler && one.category == category && one.is_among(&seen)));
+            }
             photographed.push(section);
         }
         left_out.retain(|one| find(&photographed, one.scene, &one.category).is_none());
@@ -103,11 +122,6 @@ impl Sections {
                 .photographed
                 .iter()
                 .all(|one| matches!(one.scene, Display | Other))
-    }
-
-    /// True if the visit does not stand for the whole store.
-    pub fn is_spot_check(&self) -> bool {
-        self.are_aside() || !self.left_out.is_empty()
     }
 
     /// True if the product's place is in a scene that the visit has left out. Its absence then says nothing.
@@ -146,6 +160,16 @@ fn places(packs: &[&Pack], scene: &Scene) -> u32 {
 }
 
 impl Report {
+    /// True if the visit does not stand for the whole store, so that an earlier score stays. None stays while requests
+    /// without an answer leave a main shelf or a cooler without a score.
+    pub fn is_spot_check(&self) -> bool {
+        let sections = &self.sections;
+        let is_open = !sections.photographed.is_empty()
+            && self.figures.perfect_store.is_none()
+            && self.unanswered() > 0;
+        sections.are_aside() || !(sections.left_out.is_empty() || is_open)
+    }
+
     /// The shares of each section. A report of an earlier version has only main shelves.
     pub fn shares_by_scene(&self) -> Vec<(SceneKind, &[Share])> {
         let sections = &self.sections.photographed;
@@ -180,6 +204,7 @@ impl Report {
         all.retain(|one| matches!(one.scene, Main | Cooler) && one.places >= PLACES_LEAST);
         all.retain(|one| !(has_categories && one.category.is_empty()));
         for section in &mut all {
+            section.visit.clone_from(&self.visit);
             section.shares.clear();
             // What also stands elsewhere can be missed without a photo of the cooler.
             section.facings.retain(|sku, facings| {

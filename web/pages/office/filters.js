@@ -76,7 +76,7 @@ export function Filters({ question, extra = [] }) {
  */
 async function valuesOf(question, dimension) {
   const range = { period: "all", from: firstDay(question.period, question.to, 1 - TREND), to: lastDay(question.period, question.to) };
-  const { rows } = await ask(question, { ...range, by: dimension });
+  const { rows } = await ask(question, { ...range, by: dimension, compare: "false" });
   // Prices have a row for each currency.
   return [...new Map(rows.map((row) => [row.key[dimension], row])).values()];
 }

@@ -47,7 +47,12 @@ export function ask(question, more = {}) {
   const url = `/v1/insight/${question.view}?${queryOf(question, more)}`;
   const known = fresh.get(url);
   if (known) return known;
-  const answer = call(url, { signal: AbortSignal.timeout(PATIENCE_MS) }).then(withBounds);
+  const answer = call(url, { signal: AbortSignal.timeout(PATIENCE_MS) }).then(withBounds, (problem) => {
+    // An older leader does not know `compare`.
+    const { compare, ...rest } = more;
+    if (compare && problem.status === 400) return ask(question, rest);
+    throw problem;
+  });
   const forget = () => fresh.delete(url);
   fresh.set(url, answer);
   answer.then(() => setTimeout(forget, FRESH_MS), forget);

@@ -69,7 +69,7 @@ function Office({ session }) {
  * @param {Period} period
  */
 async function newestOf(period) {
-  const { to } = await ask({ view: "execution", period }, { limit: "1" });
+  const { to } = await ask({ view: "execution", period }, { limit: "1", compare: "false" });
   return { period, newest: firstDay(period, to) };
 }
 

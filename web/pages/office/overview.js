@@ -1,7 +1,7 @@
 // The first page: what changed most in all views, and how their main figures run.
 
 import { count, counted } from "../common/format.js";
-import { html } from "../common/preact.js";
+import { html, useEffect } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { link } from "./address.js";
 import { Change, Headline, InventedNotice, Value, figureTitle, formatsOf, titleOf, visitsOf, weightOf } from "./figures.js";
@@ -20,25 +20,38 @@ const TOTALS = ["availability", "distribution", "share", "execution"];
 
 /** @param {Question} asked */
 async function load(asked) {
-  /** @param {string} view */
-  async function changesOf(view) {
-    const question = { ...asked, view };
+  const questions = TOTALS.map((view) => ({ ...asked, view }));
+  const totals = await Promise.all(questions.map(async (question) => ({ question, ...(await ask(overTime(question), { compare: "false" })) })));
+  return { question: asked, totals, shown: new AbortController() };
+}
+
+/**
+ * Loads the comparisons one at a time, because each may read all visits of two periods. Stops when the totals leave the page.
+ * @param {Awaited<ReturnType<typeof load>>} loaded
+ */
+async function compare(loaded) {
+  const all = [];
+  /** @type {Record<string, Row | undefined>} */
+  const totals = {};
+  for (const view of Object.keys(VIEWS)) {
+    if (loaded.shown.signal.aborted) return undefined;
+    const question = { ...loaded.question, view };
     const { changes, by, figures } = await ask(question, { by: VIEWS[view].watched, limit: "1" });
-    return changes.slice(0, OF_VIEW_MAX).map((row) => ({ question, row, by, name: figures[0] }));
+    all.push(...changes.slice(0, OF_VIEW_MAX).map((row) => ({ question, row, by, name: figures[0] })));
+    if (TOTALS.includes(view)) totals[view] = (await ask(question)).rows[0];
   }
-  const [changes, totals] = await Promise.all([
-    Promise.all(Object.keys(VIEWS).map(changesOf)),
-    Promise.all(TOTALS.map(async (view) => ({ question: { ...asked, view }, ...(await ask(overTime({ ...asked, view }))) }))),
-  ]);
-  const ranked = changes.flat().sort((one, other) => weightOf(other.row, other.name) - weightOf(one.row, one.name));
-  return { question: asked, changes: ranked.slice(0, CHANGES_MAX), totals };
+  all.sort((one, other) => weightOf(other.row, other.name) - weightOf(one.row, one.name));
+  return { loaded, changes: all.slice(0, CHANGES_MAX), totals };
 }
 
 /** @param {{question: Question}} props */
 export function Overview({ question: asked }) {
   const { value, problem, isLoading } = useLoad(() => load(asked), [JSON.stringify(asked)]);
+  const later = useLoad(async () => value && compare(value), [value]);
+  useEffect(() => () => value?.shown.abort(), [value]);
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="18rem" /><${Loading} height="14rem" />`;
-  const { question, changes, totals } = value;
+  const { question, totals } = value;
+  const compared = later.value?.loaded === value ? later.value : undefined;
   const { period, to } = question;
   if (totals.every((total) => !total.rows.length)) {
     const isNarrowed = Object.keys(question.filters).length > 0;
@@ -48,14 +61,15 @@ export function Overview({ question: asked }) {
     </div>`;
   }
   const before = periodName(period, firstDay(period, to, -1));
-  const canCompare = totals.some(({ rows: [row], figures }) => row?.period === to && row.figures[figures[0]]?.same_stores);
+  const canCompare = totals.some(({ question, figures }) => compared?.totals[question.view]?.figures[figures[0]]?.same_stores);
   const calm = canCompare ? `Nothing has changed against ${before} in the same stores.` : `A comparison needs visits to the same shelves in both ${before} and ${periodName(period, to)}.`;
   return html`<div class="results" aria-busy=${isLoading}>
-    <${ProblemNotice} problem=${problem} />
+    <${ProblemNotice} problem=${problem ?? later.problem} />
     <${InventedNotice} answers=${totals} />
-    ${changes.length
-      ? html`<ol class="movers" aria-label="Largest changes">${changes.map((change) => html`<${Mover} ...${change} />`)}</ol>`
-      : html`<p class="card empty">${calm}</p>`}
+    ${!compared && !later.problem && html`<${Loading} height="18rem" />`}
+    ${compared?.changes.length
+      ? html`<ol class="movers" aria-label="Largest changes">${compared.changes.map((change) => html`<${Mover} ...${change} />`)}</ol>`
+      : compared && html`<p class="card empty">${calm}</p>`}
     <h2 class="part">All together</h2>
     <div class="totals">
       ${totals.map(({ question, rows, figures: [name] }) => {
@@ -63,7 +77,7 @@ export function Overview({ question: asked }) {
         const doubt = rows.find((one) => one === row)?.figures.uncertain?.count ?? 0;
         return html`<section class="card tile" data-figure=${name}>
           <h3><a href=${link({ view: question.view })}>${figureTitle(name, question.filters)}<${Icon} name="next" /></a></h3>
-          <${Headline} question=${question} row=${row} name=${name} />
+          <${Headline} question=${question} row=${compared?.totals[question.view] ?? row} name=${name} />
           ${doubt > 0 && html`<p><span class="badge warn">${counted(doubt, "facing")} uncertain</span></p>`}
           ${rows.some((one) => one !== row && one.figures[name]) && html`<${Trend} question=${question} rows=${rows} name=${name} />`}
         </section>`;

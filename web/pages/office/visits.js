@@ -42,7 +42,7 @@ function VisitTable({ question, name }) {
   const fixed = Object.keys(only(filters, Object.keys(DIMENSIONS)));
   const { value, problem } = useLoad(async () => {
     const named = fixed.filter((dimension) => ["store", "product"].includes(dimension));
-    const [answer, group] = await Promise.all([ask(question, { by: BY }), named.length ? ask(question, { by: named.join() }) : undefined]);
+    const [answer, group] = await Promise.all([ask(question, { by: BY }), named.length ? ask(question, { by: named.join(), compare: "false" }) : undefined]);
     // A visit without the figure did not count for it: it did not check this, or a later visit did.
     return { answer, rows: answer.rows.filter((row) => row.figures[name]), names: group?.rows[0]?.names ?? {} };
   }, []);

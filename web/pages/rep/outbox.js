@@ -143,7 +143,11 @@ async function send(change) {
   const { method, json, jpeg } = change;
   const upload = jpeg && { body: jpeg, headers: { "Content-Type": "image/jpeg" }, signal: AbortSignal.timeout(UPLOAD_MS) };
   try {
-    await call(change.url, { method, json, ...upload });
+    await call(change.url, { method, json, ...upload }).catch(async (problem) => {
+      if (change.kind !== "open" || problem.status !== 409) throw problem;
+      // If she can read the visit, an earlier attempt has opened it, and it was moved to another store since.
+      await call(change.url).catch((other) => Promise.reject(other.status === 404 ? problem : other));
+    });
     await unstore(change);
     Object.assign(change, { isConfirmed: true, jpeg: undefined, problem: undefined });
   } catch (error) {

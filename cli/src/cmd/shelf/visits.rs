@@ -300,7 +300,7 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
             view.date.clone(),
             Some(view.state.to_owned()),
             view.findings
-                .map_or(view.score, |all| all.score_at_least)
+                .and_then(|all| all.score_at_least)
                 .map(|score| texts.percent(score)),
             view.report.map(|revision| revision.to_string()),
             view.findings.filter(|all| all.of > 0).map(|all| {

@@ -69,6 +69,46 @@ fn only_what_both_periods_looked_at_can_change() {
     }
 }
 
+#[test]
+fn a_new_rep_or_region_is_no_change() {
+    let day = |names: [&str; 2]| {
+        let mut visits = [stock("a", "1", 1, "present"), stock("b", "2", 2, "missing")];
+        for (visit, name) in visits.iter_mut().zip(names) {
+            visit["rep"] = json!(name);
+            visit["sales_region"] = json!(name);
+        }
+        vec![file(&visits)]
+    };
+    let days = [(MONDAY, day(["x", "y"])), (SUNDAY, day(["y", "x"]))];
+    for query in [json!({"by": "rep"}), json!({"rep": "x"}), json!({"by": "region"})] {
+        let answer = ask(View::Availability, query, &days);
+        let compared = answer.rows[0].figures["availability_at_least"]
+            .same_stores
+            .unwrap();
+        assert_eq!((compared.of, compared.change), (1, 0.0));
+    }
+}
+
+#[test]
+fn doubt_on_a_main_shelf_replaces_earlier_figures_and_doubt_on_a_display_does_not() {
+    for (scene, expected) in [("main", 0.0), ("display", 1.0)] {
+        for (mut later, view, name) in [
+            (asked("b", "1", 2), View::Execution, "score_at_least"),
+            (
+                stock("b", "1", 2, "not-checked"),
+                View::Availability,
+                "availability_at_least",
+            ),
+        ] {
+            let section =
+                |scene: &str| json!([{"scene": scene, "category": "Tea", "day": MONDAY, "places": 9}]);
+            later["sections"] = json!({"photographed": section(scene), "left_out": section("cooler")});
+            let days = [(MONDAY, vec![file(&[scored("a", "1", 1, "present", 1.0), later])])];
+            assert_eq!(ask(view, json!({}), &days).rows[0].figures[name].value, expected);
+        }
+    }
+}
+
 fn shelf(job: u64, scene: &str, count: u32, of: u32) -> Value {
     let mut report = stock(&job.to_string(), "1", job, "present");
     report["assortment"][0]["facings"] = json!(count);
@@ -127,5 +167,6 @@ fn a_file_from_before_scenes_and_bounds_still_counts() {
         0.5
     );
     let lines = |table| export::csv_lines(MONDAY, &Day::open(&days[0].1).unwrap(), table).unwrap();
-    assert!(lines(Table::Shares).ends_with(b",main\n") && lines(Table::Visits).ends_with(b",,,,,,,false\n"));
+    assert!(lines(Table::Shares).ends_with(b",main\n") && lines(Table::Visits).ends_with(b",,,,,,,\n"));
+    assert!(lines(Table::Products).ends_with(b",,,0,0\n"));
 }

@@ -12,7 +12,6 @@ use rebound_core::state::visits::{
     VisitState, parse_date,
 };
 use rebound_core::types::JobId;
-use rebound_core::version::SUPERVISION;
 use rebound_proto::v1;
 use rebound_service::documents::unless_damaged;
 use rebound_service::jobs::open_job;
@@ -27,7 +26,7 @@ use crate::service::ShelfService;
 /// Most visits on a page with `same_photos`, and most that one visit names there.
 const COMPARED_VISITS_MAX: usize = 50;
 const SAME_PHOTOS_MAX: usize = 10;
-/// For how many visits of a page the findings are computed with answers that no revision has yet.
+/// For how many visits of a page the findings are computed, because the report's note lacks them or newer answers.
 const FRESH_FINDINGS_MAX: usize = 16;
 
 pub(super) async fn open_visit(
@@ -116,20 +115,16 @@ pub(crate) async fn check_photos_of_rep(
 }
 
 /// Checks the scene that a caller names for a photo; empty: none.
-pub(crate) fn check_scene(view: &VisitView, scene: &str) -> Result<(), ApiError> {
+pub(crate) fn check_scene(scene: &str) -> Result<(), ApiError> {
     match SceneKind::named(scene) {
         None if !scene.is_empty() => Err(ApiError::invalid("scene", "must be main, display or cooler")),
-        Some(_) if view.cluster_version < SUPERVISION => Err(ApiError::invalid(
-            "scene",
-            format!("needs cluster version {SUPERVISION}; finalize the upgrade"),
-        )),
         _ => Ok(()),
     }
 }
 
 /// The job that reads these photos of a visit.
 pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> Result<Open, ApiError> {
-    check_scene(view, &request.scene)?;
+    check_scene(&request.scene)?;
     let VisitRow { id, record, .. } = view.row.clone();
     let mut spec = request.spec.unwrap_or_default();
     if spec.recogniser.is_empty() {
@@ -280,11 +275,19 @@ pub(super) async fn visits(
         .unwrap_or_default();
     let mut fresh = 0..FRESH_FINDINGS_MAX;
     let visits = Vec::from_iter(rows.into_iter().map(|mut row| {
-        let (is_fresh, catalogue) = (row.has_newer_answers && fresh.next().is_some(), index.catalogue());
+        let photos = GetVisitsWithPhotos(std::mem::take(&mut row.record.photo_hashes));
+        let has_newer_answers = row.has_newer_answers;
+        let mut visit = message(row, index.catalogue());
+        let lacks_findings = visit.report > 0 && visit.findings.is_none();
+        let is_fresh = (has_newer_answers || lacks_findings) && fresh.next().is_some();
         async move {
-            let photos = GetVisitsWithPhotos(std::mem::take(&mut row.record.photo_hashes));
-            let mut visit = message(row, catalogue);
-            if is_fresh && let Ok(findings) = service.reports.findings(call.environment(), &visit.id).await {
+            let (reports, environment) = (&service.reports, call.environment());
+            let findings = match (is_fresh, has_newer_answers) {
+                (false, _) => None,
+                (true, true) => reports.findings(environment, &visit.id).await.ok(),
+                (true, false) => reports.stored_findings(environment, &visit.id).await,
+            };
+            if let Some(findings) = findings {
                 visit.findings = Some(findings.into());
             }
             if request.same_photos && !photos.0.is_empty() {

@@ -229,6 +229,7 @@ fn everything() -> Report {
     report.shelves[0].scene = Some(SceneKind::Other);
     let section = |scene| Section {
         scene,
+        visit: "sunday".into(),
         facings: [("oat".into(), 2)].into(),
         shares: report.shares.clone(),
         ..report.sections.photographed[0].clone()

@@ -46,7 +46,7 @@ fn a_small_part_is_the_main_shelf_only_if_the_rep_says_so() {
         assert_eq!(after(Some(Main), STACK), (Main, 3));
         assert_eq!(after(None, "corn*3 rice*3 wheat*2\n_*14"), (Main, 3), "sold out");
     }
-    assert!(part.sections.is_spot_check() && !aisle.sections.is_spot_check());
+    assert!(part.is_spot_check() && !aisle.is_spot_check());
     let mut much_later = visited(&[(None, STACK)], Some(&part));
     much_later.visit.day += 63.days();
     assert_eq!(outcome(&much_later), (Main, 3));
@@ -67,6 +67,16 @@ fn what_stands_only_in_the_cooler_is_missed_only_there() {
     let later = visited(&[(None, STACK)], Some(&both)).report();
     assert_eq!(texts(&later), ["Put OAT on the shelf: it is missing."]);
     assert_eq!(outcome(&visited(&[(Some(Cooler), STACK)], None)), (Cooler, 3));
+}
+
+#[test]
+fn photos_without_a_scene_may_show_the_cooler_too() {
+    for cooler in ["oat*2 nut*4", "oat*6"] {
+        let both = visited(&[(None, "oat*4 corn*4"), (Some(Cooler), cooler)], None).report();
+        let left_out = |scene| visited(&[(scene, AISLE)], Some(&both)).report().sections.left_out;
+        assert!(left_out(None).is_empty());
+        assert_eq!(left_out(Some(Main))[0].visit, both.visit);
+    }
 }
 
 #[test]
