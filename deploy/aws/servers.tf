@@ -18,9 +18,13 @@ locals {
     }
   }
 
+  # See "Sizes of servers" in the README.
+  server_size     = var.visits_a_day > 10000 ? "medium" : "small"
+  server_disk_gib = coalesce(var.server_disk_gib, max(20, 10 + ceil(var.visits_a_day * 6 / 1000)))
+
   # Many regions lack t3a. Where it is offered, it is cheaper than t3.
   t3a_zones   = flatten(data.aws_ec2_instance_type_offerings.t3a[*].locations)
-  server_type = coalesce(var.server_type, length(local.t3a_zones) >= var.server_count ? "t3a.small" : "t3.small")
+  server_type = coalesce(var.server_type, "${length(local.t3a_zones) >= var.server_count ? "t3a" : "t3"}.${local.server_size}")
 
   # Each place has a launch template for each size. The leader only chooses among them.
   sizes = merge({ usual = local.server_type }, { for type in toset(var.server_schedule[*].type) : type => type })
@@ -55,7 +59,7 @@ data "aws_ec2_instance_type_offerings" "t3a" {
 
   filter {
     name   = "instance-type"
-    values = ["t3a.small"]
+    values = ["t3a.${local.server_size}"]
   }
 }
 
@@ -187,7 +191,7 @@ resource "aws_ebs_volume" "server" {
   for_each          = local.places
   availability_zone = aws_subnet.server[each.key].availability_zone
   type              = "gp3"
-  size              = var.server_disk_gib
+  size              = local.server_disk_gib
   encrypted         = true
   final_snapshot    = !var.destroy_data
   tags              = each.value.tags

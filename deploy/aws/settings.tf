@@ -49,6 +49,9 @@ locals {
     cloudwatch = { region = local.home, load = var.metrics }
     sleep      = var.sleep
 
+    # A new server gets all history as one snapshot. Servers accept 64 GiB by default.
+    limits = local.server_disk_gib > 64 ? { snapshot_bytes = local.server_disk_gib * 1024 * 1024 * 1024 } : null
+
     queue = !local.has_queue ? null : [merge({
       url        = local.queue_url
       dead       = "${local.queue_url}-dead"

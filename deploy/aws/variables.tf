@@ -187,8 +187,20 @@ variable "server_count" {
   }
 }
 
+variable "visits_a_day" {
+  description = "How many visits of 12 photos you expect a day. It chooses the defaults of `server_type` and `server_disk_gib`, and limits nothing."
+  type        = number
+  default     = 1500
+  nullable    = false
+
+  validation {
+    condition     = var.visits_a_day >= 0 && var.visits_a_day <= 44000
+    error_message = "Write 0 to 44000: a cluster holds 4 million visits of 90 days."
+  }
+}
+
 variable "server_type" {
-  description = "The servers' instance type. By default t3a.small, or t3.small where too few zones have that."
+  description = "The servers' instance type. By default t3a.small, and t3a.medium above 10 000 `visits_a_day`; t3 where too few zones have t3a."
   type        = string
   default     = null
 }
@@ -222,12 +234,12 @@ variable "first_admins" {
 }
 
 variable "server_disk_gib" {
-  description = "Size of each server's data volume. It can only grow."
+  description = "Size of each server's data volume. It can only grow. By default 10, and 6 more for each 1 000 `visits_a_day`; at least 20."
   type        = number
-  default     = 20
+  default     = null
 
   validation {
-    condition     = var.server_disk_gib >= 4 && floor(var.server_disk_gib) == var.server_disk_gib
+    condition     = var.server_disk_gib == null ? true : var.server_disk_gib >= 4 && floor(var.server_disk_gib) == var.server_disk_gib
     error_message = "Write a whole number of GiB from 4 on, for example 20."
   }
 }

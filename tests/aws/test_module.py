@@ -142,6 +142,18 @@ def test_only_architectures_with_an_archive_get_an_image(account, module, tmp_pa
 
 
 @pytest.mark.extra
+def test_visits_a_day_choose_the_servers_size(module):
+    def size(**variables):
+        planned = module.planned("aws_launch_template.server", **variables)
+        kind = planned['aws_launch_template.server["1 usual"]']["instance_type"]
+        return kind, planned['aws_ebs_volume.server["1"]']["size"]
+
+    assert size() == ("t3a.small", 20)
+    assert size(visits_a_day=30_000) == ("t3a.medium", 190)
+    assert size(server_type="m5.large", server_disk_gib=50) == ("m5.large", 50)
+
+
+@pytest.mark.extra
 def test_each_size_of_the_servers_must_hold_their_slots(module):
     assert_told(module.refusals(server_slots=1), "2 vCPUs and 4 GiB, but t3a.small has 2 and 2 GiB")
     (told,) = module.refusals(server_slots=2, server_type="m5.xlarge", server_schedule=EVERY_OPTION["server_schedule"])
