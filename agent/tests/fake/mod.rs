@@ -110,9 +110,9 @@ impl State {
 
 /// Splits a run of results into attempts.
 fn attempts(run: v1::ResultRun) -> Vec<Attempt> {
-    let (mut outputs, mut started_us) = (run.outputs, 0);
+    let (mut outputs, mut started_us) = (run.outputs, 0_u64);
     let attempt = |at: usize| {
-        started_us += run.started_us[at] as u64;
+        started_us = started_us.wrapping_add(run.started_us[at] as u64);
         Attempt {
             task: TaskKey {
                 job: run.job,
