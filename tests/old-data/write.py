@@ -91,9 +91,7 @@ class Cluster:
             "USER": "operator",
             "XDG_CONFIG_HOME": str(Path("config").resolve()),
             "REBOUND_SERVERS": client,
-            "LD_PRELOAD": subprocess.check_output(
-                ["faketime", "-f", "+0", "printenv", "LD_PRELOAD"], text=True
-            ).strip(),
+            "LD_PRELOAD": str(next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"))),
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
         }
 

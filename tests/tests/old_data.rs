@@ -4,7 +4,6 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use rebound_core::version::Versions;
@@ -103,12 +102,13 @@ fn a_backup_is_restored_and_answers_as_before() {
 
 #[test]
 fn a_login_still_works() {
-    let asked = Command::new("faketime")
-        .args(["-f", "+0", "printenv", "LD_PRELOAD"])
-        .output();
-    let Some(asked) = Need::FAKETIME.found(asked.ok()) else {
+    let library = format!(
+        "/usr/lib/{}-linux-gnu/faketime/libfaketime.so.1",
+        std::env::consts::ARCH
+    );
+    if !Need::FAKETIME.met(Path::new(&library).exists()) {
         return;
-    };
+    }
     for folder in folders() {
         let kept = kept(&folder);
         let mut cluster = OldCluster::unpack(&folder);
@@ -117,7 +117,7 @@ fn a_login_still_works() {
             .duration_since(UNIX_EPOCH)
             .expect("it is after 1970");
         let age = now.as_secs() - kept["written_at"].as_u64().expect("seconds since 1970");
-        cluster.set_variable("LD_PRELOAD", String::from_utf8_lossy(&asked.stdout).trim());
+        cluster.set_variable("LD_PRELOAD", &library);
         cluster.set_variable("FAKETIME", &format!("-{age}"));
         cluster.set_variable("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         cluster.set_variable("XDG_CONFIG_HOME", &cluster.dir().join("config").to_string_lossy());

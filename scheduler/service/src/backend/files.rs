@@ -74,7 +74,7 @@ pub trait FileStore: Send + Sync {
     ) -> Result<v1::GalleryReply, ApiError>;
 }
 
-/// A temporary file. Dropping it deletes it.
+/// Holds a photo while it arrives, in memory or in a temporary file. Dropping it frees both.
 #[async_trait]
 pub trait Spool: Send {
     /// Appends a part. Fails if uploads have no room for it.
