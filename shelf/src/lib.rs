@@ -12,6 +12,7 @@
 
 pub mod catalogue;
 pub mod changes;
+pub mod correction;
 pub mod geometry;
 pub mod import;
 pub mod language;

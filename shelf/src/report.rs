@@ -22,14 +22,17 @@ mod align;
 mod amend;
 mod assortment;
 mod compliance;
+mod corrections;
 mod coverage;
 mod displays;
+mod edits;
 mod figures;
 mod findings;
 mod layout;
 mod likeness;
 mod moves;
 mod offers;
+mod packs;
 mod photos;
 mod planogram;
 mod prices;
@@ -50,6 +53,7 @@ mod vacancy;
 mod warnings;
 
 pub use assortment::{Listing, Presence};
+pub use packs::{ListedPack, PackName};
 pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
 pub use sections::{Section, Sections};
@@ -462,13 +466,23 @@ impl Report {
     /// Makes the report of a visit. The order of photos makes no difference, and repeated photos change only
     /// [`Photos::repeated`].
     pub fn of(visit: &Visit, basis: Basis<'_>) -> Report {
+        Report::make(visit, basis, None)
+    }
+
+    /// Like [`Report::of`], with every pack as the report counts it.
+    pub fn with_packs(visit: &Visit, basis: Basis<'_>) -> (Report, Vec<ListedPack>) {
+        let mut packs = Vec::new();
+        (Report::make(visit, basis, Some(&mut packs)), packs)
+    }
+
+    fn make(visit: &Visit, basis: Basis<'_>, packs: Option<&mut Vec<ListedPack>>) -> Report {
         let mut photos = photos::distinct(&visit.photos);
         retakes::drop_named(&mut photos, visit);
         let (mut shelves, mut overlaps) = read::visit(visit, &photos, basis.index);
         if retakes::drop_inferred(&mut photos, &shelves, &overlaps, visit) {
             (shelves, overlaps) = read::visit(visit, &photos, basis.index);
         }
-        Report::compare(visit, &photos, shelves, overlaps, basis)
+        Report::compare(visit, &photos, shelves, overlaps, basis, packs)
     }
 
     /// True if the visit has ended although photos may be lacking.

@@ -108,6 +108,9 @@ pub struct Facing {
     /// True if the detector is not sure that this is a pack. Not written to JSON.
     #[serde(skip)]
     pub is_weak: bool,
+    /// The category of the product that a correction has taken from the pack. Not written to JSON.
+    #[serde(skip)]
+    pub category: Option<Box<str>>,
 }
 
 impl Facing {

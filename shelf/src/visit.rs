@@ -6,6 +6,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::Product;
+use crate::correction::Correction;
 use crate::geometry::Area;
 use crate::report::Section;
 use crate::seen::Recognised;
@@ -38,6 +39,10 @@ pub struct Visit {
     /// The rep's answers to actions, retakes and questions in earlier revisions of the report, oldest first. If one was
     /// answered several times, the latest answer counts.
     pub answers: Vec<Answer>,
+    /// What people have corrected, oldest first. Answers count after them.
+    pub corrections: Vec<Correction>,
+    /// Corrections of earlier visits whose mistakes this one must not repeat, oldest first.
+    pub lessons: Vec<Correction>,
     /// The SKUs of the products that have a learnt picture.
     pub taught: BTreeSet<String>,
     /// The [`Report::range`](crate::report::Report::range) of the store's last visit; empty if there was none.
@@ -97,6 +102,16 @@ pub struct Photo {
     /// The photo's URI. The query is removed, because it may contain a signature.
     pub uri: String,
     pub outcome: Outcome,
+}
+
+impl Photo {
+    /// `None`: the photo was not read.
+    pub(crate) fn seen(&self) -> Option<&Recognised> {
+        match &self.outcome {
+            Outcome::Seen(seen) => Some(seen),
+            Outcome::Waiting | Outcome::Failed(_) => None,
+        }
+    }
 }
 
 /// What is known of a photo.

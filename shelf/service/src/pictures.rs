@@ -44,6 +44,8 @@ const PROBLEM_MAX: usize = 300;
 
 /// The [`Learnt::question`] of a pack that somebody has named without being asked.
 pub const NAMED: &str = "named";
+/// How the [`Learnt::question`] of a corrected pack begins. The correction's id follows.
+pub const CORRECTED: &str = "correction:";
 
 /// A picture that recognition uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -289,6 +291,30 @@ impl Pictures {
         self.remove_learnt(by, &earlier).await
     }
 
+    /// Puts `new` in the place of what a visit's corrections with these ids have taught, and of what its packs were
+    /// called before.
+    pub async fn learn_corrections(
+        &self,
+        by: &Caller,
+        visit: &str,
+        ids: &BTreeSet<String>,
+        new: &[Learnt],
+    ) -> Result<(), NodeError> {
+        let mut earlier = self.all_learnt(&by.environment).await?;
+        earlier.retain(|one| {
+            let is_theirs = one
+                .question
+                .strip_prefix(CORRECTED)
+                .is_some_and(|id| ids.contains(id));
+            one.visit == visit
+                && (is_theirs || new.iter().any(|new| key(&one.pack) == key(&new.pack)))
+                && new.iter().all(|new| new.id != one.id)
+        });
+        let earlier: Vec<String> = earlier.into_iter().map(|one| one.id).collect();
+        self.add_learnt(by, new).await?;
+        self.remove_learnt(by, &earlier).await
+    }
+
     /// Learns those of these pictures that are not known. The first counts as the newest.
     async fn add_learnt(&self, by: &Caller, new: &[Learnt]) -> Result<(), NodeError> {
         let shards: BTreeSet<&str> = new.iter().map(|one| shard_of_id(&one.id)).collect();
@@ -375,7 +401,12 @@ fn replace(all: &mut Vec<Learnt>, visit: &str, sku: &str, new: Option<&Learnt>) 
     if new.is_some_and(|new| all.iter().any(|one| one.id == new.id && one.is_stored())) {
         return;
     }
-    all.retain(|one| one.visit != visit || one.pack.sku != sku || one.question == NAMED);
+    all.retain(|one| {
+        one.visit != visit
+            || one.pack.sku != sku
+            || one.question == NAMED
+            || one.question.starts_with(CORRECTED)
+    });
     all.extend(new.cloned());
 }
 

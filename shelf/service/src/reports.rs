@@ -14,23 +14,26 @@ use rebound_core::version::SUPERVISION;
 use rebound_service::backend::NodeError;
 use rebound_service::documents::{DocumentStore, LEVEL, unless_damaged};
 use rebound_shelf::report::{Basis, Report};
-use rebound_shelf::visit::{Answer, SceneKind, Visit};
+use rebound_shelf::visit::{SceneKind, Visit};
 use serde::{Deserialize, Serialize};
 
-use crate::answers::all_answers;
+use crate::answers::{Said, all_answers};
 use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
+use crate::lessons;
 use crate::pictures::Pictures;
 use crate::results::{photos_of, with_outcome};
 use crate::revisions::{Made, Revisions, unpack};
 use crate::threads::Threads;
 
 mod findings;
+mod packs;
 mod photos;
 mod shared;
 mod step;
 
 pub use findings::Findings;
+pub use packs::VisitPacks;
 use step::{Situation, Step, Then, next_step};
 
 /// A score of 1 in a visit's record.
@@ -140,15 +143,17 @@ impl Reports {
             Step::Compute(catalogue, then) => (Some(catalogue), then),
             Step::Amend(then) => (None, then),
         };
-        let (count, answers) = match view.answered {
+        let (count, said) = match view.answered {
             0 => Default::default(),
             _ => all_answers(&self.documents, environment, id).await?,
         };
         let mut report = if let Some(catalogue) = catalogue {
-            self.compute(environment, view, catalogue, answers).await?
+            self.compute(environment, view, catalogue, said, false)
+                .await?
+                .report
         } else {
             let mut stored = self.revisions.report(environment, id, newest).await?;
-            stored.note_answers(&answers);
+            stored.note_answers(&said.answers);
             if situation.has_photos {
                 stored.note_late_photos();
             }
@@ -172,15 +177,17 @@ impl Reports {
         environment: &str,
         view: &VisitView,
         catalogue: u64,
-        answers: Vec<Answer>,
-    ) -> Result<Report, NodeError> {
+        said: Said,
+        with_packs: bool,
+    ) -> Result<VisitPacks, NodeError> {
         let index = self.catalogues.index(environment, catalogue).await?;
         let replacement =
             |job: &JobView| Some((job.id.0, label(&job.job.labels, REPLACES_LABEL)?.to_owned()));
         let (record, state) = (&view.row.record, view.row.state);
-        let (photos, taught, last) = tokio::join!(
+        let (photos, taught, lessons, last) = tokio::join!(
             photos_of(&self.documents, environment, &view.jobs),
             self.pictures.taught_before(environment, view),
+            lessons::before(&self.documents, environment, view),
             self.last_report(environment, view)
         );
         // The last report and learnt pictures only weigh doubts, and their damage has an alarm.
@@ -209,7 +216,9 @@ impl Reports {
             last: last.as_ref().map(Report::range).unwrap_or_default(),
             known_sections: last.map(|last| last.known_sections()).unwrap_or_default(),
             scenes,
-            answers,
+            answers: said.answers,
+            corrections: said.corrections,
+            lessons: lessons?,
         };
         let (photos, ids) = (photos?, photos::PhotoIds::of(&view.jobs));
         let compute = move || {
@@ -220,7 +229,14 @@ impl Reports {
                 language: index.catalogue().language,
                 revision: 0,
             };
-            ids.report(visit, |visit| Report::of(visit, basis))
+            ids.resolve(&mut visit);
+            let (mut report, packs) = if with_packs {
+                Report::with_packs(&visit, basis)
+            } else {
+                (Report::of(&visit, basis), Vec::new())
+            };
+            ids.name(&mut report);
+            VisitPacks { report, packs, index }
         };
         Ok(self.threads.in_turn(compute).await?)
     }

@@ -23,6 +23,7 @@ use crate::revisions::Made;
 use crate::service::ShelfService;
 
 mod answers;
+mod corrections;
 mod packs;
 mod search;
 mod supervision;
@@ -31,6 +32,7 @@ mod visits;
 mod webhooks;
 
 use answers::answer;
+use corrections::{approve_correction, correct, corrections, undo_correction, visit_packs};
 use packs::{name_pack, name_packs, pack_groups};
 use search::{products, stores};
 pub(crate) use search::{search, store_page, stores_matching};
@@ -55,6 +57,11 @@ calls! {
     "Shelf/Visits", READ_VISIT => visits(v1::VisitsRequest) -> v1::VisitsReply;
     "Shelf/Report", READ_REPORT => report(v1::ReportRequest) -> v1::ReportReply;
     "Shelf/Answer", VISIT => answer(v1::AnswerRequest) -> v1::AnswerReply;
+    "Shelf/VisitPacks", READ_VISIT => visit_packs(v1::VisitPacksRequest) -> v1::VisitPacksReply;
+    "Shelf/Correct", VISIT => correct(v1::CorrectRequest) -> v1::Correction;
+    "Shelf/UndoCorrection", VISIT => undo_correction(v1::CorrectionRequest) -> v1::UndoCorrectionReply;
+    "Shelf/ApproveCorrection", OPERATE => approve_correction(v1::CorrectionRequest) -> v1::Correction;
+    "Shelf/Corrections", READ => corrections(v1::CorrectionsRequest) -> v1::CorrectionsReply;
     "Shelf/Pictures", READ => pictures(v1::PicturesRequest) -> v1::PicturesReply;
     "Shelf/RemovePictures", OPERATE => remove_pictures(v1::RemovePicturesRequest) -> v1::RemovePicturesReply;
     "Shelf/Webhook", READ => webhook(v1::WebhookRequest) -> v1::WebhookReply;
@@ -62,7 +69,7 @@ calls! {
     "Shelf/TestWebhook", OPERATE => test_webhook(v1::TestWebhookRequest) -> v1::TestWebhookReply;
     "Shelf/PrepareImport", OPERATE => prepare_import(v1::PrepareImportRequest) -> v1::PrepareImportReply;
     "Shelf/Stores", READ_VISIT => stores(v1::SearchRequest) -> v1::StoresReply;
-    "Shelf/Products", READ => products(v1::SearchRequest) -> v1::ProductsReply;
+    "Shelf/Products", READ_VISIT => products(v1::SearchRequest) -> v1::ProductsReply;
     "Shelf/WatchVisit", READ_REPORT => watch_visit(v1::WatchVisitRequest) -> v1::VisitReply;
     "Shelf/ReportFeed", READ => report_feed(v1::ReportFeedRequest) -> v1::ReportFeedReply;
     "Shelf/UnknownPacks", READ => unknown_packs(v1::UnknownPacksRequest) -> v1::UnknownPacksReply;

@@ -7,10 +7,12 @@ use crate::shelf::{ItemRef, Shelf};
 use crate::visit::{Photo, SceneKind, Visit};
 
 use super::actions::{actions, corrections};
+use super::corrections::{apply, recall};
 use super::coverage::Coverage;
 use super::layout::Layout;
 use super::likeness::Likeness;
 use super::moves::moves;
+use super::packs::{self, ListedPack};
 use super::planogram::{Fit, is_upside_down};
 use super::recognition::Recognition;
 use super::rules::Rules;
@@ -23,13 +25,15 @@ use super::{
 };
 
 impl Report {
-    /// Builds the report by comparing the shelves on the visit's distinct photos with the customer's catalogue.
+    /// Builds the report by comparing the shelves on the visit's distinct photos with the customer's catalogue. Fills `list`
+    /// with its packs.
     pub(super) fn compare(
         visit: &Visit,
         photos: &[&Photo],
         mut shelves: Vec<Option<Shelf>>,
         overlaps: Vec<Overlap>,
         basis: Basis<'_>,
+        list: Option<&mut Vec<ListedPack>>,
     ) -> Report {
         let (catalogue, texts) = (basis.index.catalogue(), basis.language.texts());
         let counts = Photos::new(photos, visit.photos.len());
@@ -37,13 +41,17 @@ impl Report {
         let store = store(&visit.store, catalogue);
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
-        let likeness = Likeness::weigh(photos, &mut shelves, basis.index, &listed, &visit.last);
+        Likeness::weigh(photos, &mut shelves, basis.index, &listed, &visit.last);
         let recognition = Recognition::new(photos, &shelves);
         recognition.withhold(&mut shelves);
         let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
         if visit.partial {
             warnings.insert(0, Warning::new(Problem::Partial, texts));
         }
+        recall(&visit.lessons, photos, &mut shelves, basis.index);
+        let list = list.map(|list| (list, shelves.clone()));
+        apply(&visit.corrections, photos, &mut shelves, basis.index);
+        let likeness = Likeness::new(&shelves, basis.index);
         questions::apply(&visit.answers, photos, &mut shelves, basis.index);
         let retakes = retakes::retakes(photos, &shelves, &overlaps, visit, texts);
 
@@ -87,6 +95,9 @@ impl Report {
         let planograms: Vec<_> = fits.iter().map(|fit| fit.check(&scene)).collect();
         let is_compared = |name: &&String| planograms.iter().any(|check| check.planogram == **name);
         let shares = shares::shares(&scene, scene.counted(), &overlaps);
+        if let Some((list, recognised)) = list {
+            *list = packs::list(&scene, &recognised, photos, visit, &sections, &shares);
+        }
         let displays = displays::checks(photos, &shelves, &rules, &retakes, complete);
         let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &displays, &scene);
         let is_unknown = |one: &Warning| matches!(one.problem, Problem::UnknownStore { .. });

@@ -55,7 +55,7 @@ impl Likeness {
         index: &Index,
         rules: &Rules,
         last: &BTreeMap<String, bool>,
-    ) -> Likeness {
+    ) {
         let prior = prior(index, rules);
         let families: BTreeSet<_> = rules.must_stock.keys().map(|sku| index.family(sku)).collect();
         let prior = |sku: &str| {
@@ -65,14 +65,22 @@ impl Likeness {
                 1.0
             }
         };
-        let mut products: BTreeMap<String, Vec<Lookalike>> = BTreeMap::new();
-        for (photo, shelf) in (0..).zip(shelves) {
-            for facing in shelf.iter_mut().flat_map(|shelf| &mut shelf.facings) {
-                if Method::of(photos[photo as usize]) == Some(Method::Pictures) {
+        for (photo, shelf) in photos.iter().zip(shelves) {
+            if Method::of(photo) == Some(Method::Pictures) {
+                for facing in shelf.iter_mut().flat_map(|shelf| &mut shelf.facings) {
                     weigh(facing, prior);
                     name_listed(facing, index, rules);
                     recall(facing, index, last);
                 }
+            }
+        }
+    }
+
+    /// Gathers the candidates of packs that were [weighed](Likeness::weigh).
+    pub fn new(shelves: &[Option<Shelf>], index: &Index) -> Likeness {
+        let mut products: BTreeMap<String, Vec<Lookalike>> = BTreeMap::new();
+        for (photo, shelf) in (0..).zip(shelves) {
+            for facing in shelf.iter().flat_map(|shelf| &shelf.facings) {
                 for Candidate { sku, percent } in &facing.candidates {
                     products.entry(sku.clone()).or_default().push(Lookalike {
                         percent: *percent,

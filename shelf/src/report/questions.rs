@@ -61,6 +61,21 @@ pub enum BadAnswer {
 }
 
 impl Answer {
+    /// The answer `no` to the question about a product.
+    pub fn not_here(sku: &str) -> Answer {
+        Answer {
+            action: format!("{ID_START}{sku}"),
+            verdict: Verdict::No,
+            note: String::new(),
+            confirmed: None,
+        }
+    }
+
+    /// The SKU of the product that an answer to a question is about; `None` for other answers.
+    pub fn subject(&self) -> Option<&str> {
+        Question::sku_in(&self.action).filter(|_| matches!(self.verdict, Verdict::Yes | Verdict::No))
+    }
+
     /// Checks what a rep says, and makes an answer without a note of it. `place` counts the [`Question::places`] from 1.
     ///
     /// Only `yes` and `no` need the `report` that she saw. Without it, they are refused.
@@ -98,6 +113,11 @@ impl Answer {
 }
 
 impl Question {
+    /// The SKU in the id of a question.
+    pub fn sku_in(id: &str) -> Option<&str> {
+        id.strip_prefix(ID_START)
+    }
+
     /// The pack at one of the question's places, which count from 1.
     fn confirm(&self, place: u32, report: &Report) -> Result<Confirmed, BadAnswer> {
         let confirmed = || {
@@ -120,13 +140,7 @@ impl Question {
 
 /// The rep's latest answer to the question about a product.
 pub fn answer_about<'a>(sku: &str, answers: &'a [Answer]) -> Option<&'a Answer> {
-    answers.iter().rfind(|answer| subject(answer) == Some(sku))
-}
-
-/// The SKU of the product that an answer to a question is about; `None` for other answers.
-fn subject(answer: &Answer) -> Option<&str> {
-    let sku = answer.action.strip_prefix(ID_START);
-    sku.filter(|_| matches!(answer.verdict, Verdict::Yes | Verdict::No))
+    answers.iter().rfind(|answer| answer.subject() == Some(sku))
 }
 
 /// Writes the questions about these products, the open ones first. Their places do not depend on any answer, so a rep
@@ -161,7 +175,10 @@ pub fn questions(
 /// the pack that she pointed to, on all photos that show this pack.
 pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], index: &Index) {
     for answer in answers {
-        let Some(sku) = subject(answer).filter(|sku| answer_about(sku, answers) == Some(answer)) else {
+        let Some(sku) = answer
+            .subject()
+            .filter(|sku| answer_about(sku, answers) == Some(answer))
+        else {
             continue;
         };
         let confirmed = answer

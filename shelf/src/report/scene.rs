@@ -118,7 +118,9 @@ impl<'a> Pack<'a> {
             product,
             brand: text(|product| &product.brand).or(facing.brand.as_deref()),
             manufacturer: text(|product| &product.manufacturer),
-            category: product.map(|product| product.category.as_str()),
+            category: product
+                .map(|product| product.category.as_str())
+                .or(facing.category.as_deref()),
         }
     }
 

@@ -9,6 +9,7 @@ use crate::visit::{Outcome, Verdict};
 
 use super::*;
 
+mod corrections;
 mod displays;
 mod honest;
 mod names;

@@ -16,7 +16,7 @@ impl PhotoIds {
     }
 
     /// Reports find a replaced photo by its URI, so this turns each id that a replacement names into that.
-    fn resolve(&self, visit: &mut Visit) {
+    pub fn resolve(&self, visit: &mut Visit) {
         for (_, name) in &mut visit.replacements {
             let job = self.0.iter().find(|(_, id)| id == name).map(|(job, _)| *job);
             if let Some(photo) = visit.photos.iter().find(|photo| Some(photo.job) == job) {
@@ -25,10 +25,8 @@ impl PhotoIds {
         }
     }
 
-    /// Makes the report of a visit, and names its photos by their ids.
-    pub fn report(&self, mut visit: Visit, make: impl FnOnce(&Visit) -> Report) -> Report {
-        self.resolve(&mut visit);
-        let mut report = make(&visit);
+    /// Names the photos of a report by their ids.
+    pub fn name(&self, report: &mut Report) {
         for photo in &mut report.shelves {
             photo.id = self
                 .0
@@ -36,6 +34,5 @@ impl PhotoIds {
                 .find(|(job, _)| *job == photo.job)
                 .map(|(_, id)| id.clone());
         }
-        report
     }
 }

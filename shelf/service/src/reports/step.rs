@@ -72,6 +72,11 @@ impl Situation {
         }
     }
 
+    /// The catalogue of the stored report, if it has one that is still kept.
+    pub fn kept_catalogue(&self) -> Option<u64> {
+        self.used.filter(|used| *used != 0 && !self.is_used_deleted)
+    }
+
     /// False if the stored report need not be parsed for the decision, as for most reads.
     pub fn depends_on_content(&self) -> bool {
         self.used.is_some() && (self.refresh || next_step(self) != Step::Keep)

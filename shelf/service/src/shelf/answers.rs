@@ -7,9 +7,11 @@ use rebound_core::state::visits::{ANSWERS, ASKED};
 use rebound_proto::v1;
 use rebound_service::backend::{Digest, Name, NodeError};
 use rebound_service::{ApiError, CallContext};
-use rebound_shelf::report::{BadAnswer, Report};
+use rebound_shelf::correction::Label;
+use rebound_shelf::report::{BadAnswer, Question, Report};
 use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
+use super::corrections::{correct, follow_answer};
 use super::invalid;
 use super::visits::reference;
 use crate::answers::add_answer;
@@ -46,7 +48,22 @@ pub(super) async fn answer(
         _ => None,
     };
     let place = (request.place > 0).then_some(request.place);
-    let mut answer = Answer::checked(id, verdict, place, report.as_ref()).map_err(rejected)?;
+    let checked = Answer::checked(id, verdict, place, report.as_ref());
+    // Nobody has asked, so she denies a product that counts as present.
+    if let (Err(BadAnswer::NoSuchQuestion(_)), Verdict::No, Some(sku)) =
+        (&checked, verdict, Question::sku_in(id))
+    {
+        let denial = v1::CorrectRequest {
+            timeout_us: request.timeout_us,
+            visit: visit.clone(),
+            label: Label::NotHere.name().to_owned(),
+            sku: sku.to_owned(),
+            ..Default::default()
+        };
+        Box::pin(correct(service, call, denial)).await?;
+        return Ok(v1::AnswerReply::default());
+    }
+    let mut answer = checked.map_err(rejected)?;
     answer.note.clone_from(&request.note);
     let mut questions = report.iter().flat_map(|report| &report.questions);
     let Some(question) = questions.find(|question| question.id == *id) else {
@@ -68,11 +85,12 @@ pub(super) async fn answer(
     let all = add_answer(documents, &by, ASKED, &view, &answer).await?;
     pictures.learn(&by, visit, &question.sku, new.as_ref()).await?;
     // A pack is one product only, so it no longer teaches what the rep called it before.
-    for earlier in all.iter().filter_map(|one| one.confirmed.as_ref()) {
+    for earlier in all.answers.iter().filter_map(|one| one.confirmed.as_ref()) {
         if new.as_ref().is_some_and(|new| contradicts(&new.pack, earlier)) {
             pictures.learn(&by, visit, &earlier.sku, None).await?;
         }
     }
+    follow_answer(service, &by, &view, all, &answer).await?;
     let learnt = new.map(|new| new.id).unwrap_or_default();
     Ok(v1::AnswerReply { learnt })
 }

@@ -9,7 +9,7 @@ use crate::catalogue::{
 use crate::geometry::Area;
 use crate::price::Price;
 use crate::read::Index;
-use crate::report::{Basis, Language, Overlap, Report};
+use crate::report::{Basis, Language, ListedPack, Overlap, Report};
 use crate::seen::{Object, Recognised, Word};
 use crate::shelf::{Candidate, Facing, Gap, Shelf, Tag};
 use crate::visit::{Answer, Outcome, Photo, Verdict, Visit};
@@ -318,6 +318,10 @@ impl Visited {
     }
 
     pub fn report(&self) -> Report {
+        self.report_and(None)
+    }
+
+    pub fn report_and(&self, packs: Option<&mut Vec<ListedPack>>) -> Report {
         let basis = Basis {
             index: &self.index,
             version: 3,
@@ -331,6 +335,7 @@ impl Visited {
             self.shelves.clone(),
             self.overlaps.clone(),
             basis,
+            packs,
         )
     }
 }
