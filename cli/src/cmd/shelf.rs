@@ -16,6 +16,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 mod answer;
+mod correct;
 mod images;
 mod print;
 mod visits;

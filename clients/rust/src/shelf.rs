@@ -223,6 +223,47 @@ impl Client {
         .await
     }
 
+    /// Every pack of the visit with this id, and its corrections.
+    pub async fn visit_packs(&self, visit: &str) -> Result<v1::VisitPacksReply, ClientError> {
+        let make = |timeout_us| v1::VisitPacksRequest {
+            timeout_us,
+            visit: visit.to_owned(),
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            shelf(c).visit_packs(r).await
+        })
+        .await
+    }
+
+    /// Corrects packs, adds one, or denies that a product is there.
+    pub async fn correct(&self, correction: v1::CorrectRequest) -> Result<v1::Correction, ClientError> {
+        let make = |timeout_us| v1::CorrectRequest {
+            timeout_us,
+            ..correction.clone()
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            shelf(c).correct(r).await
+        })
+        .await
+    }
+
+    /// Takes back a correction and what it has taught.
+    pub async fn undo_correction(
+        &self,
+        visit: &str,
+        id: &str,
+    ) -> Result<v1::UndoCorrectionReply, ClientError> {
+        let make = |timeout_us| v1::CorrectionRequest {
+            timeout_us,
+            visit: visit.to_owned(),
+            id: id.to_owned(),
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            shelf(c).undo_correction(r).await
+        })
+        .await
+    }
+
     /// All pictures that were learnt from answers, and the catalogue's pictures that workers could not use.
     pub async fn pictures(&self) -> Result<v1::PicturesReply, ClientError> {
         let mut all = v1::PicturesReply::default();

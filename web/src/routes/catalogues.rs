@@ -1,5 +1,5 @@
 //! Reads catalogues. `import` changes them, `search` finds stores and products, `pictures` serves pictures, and `packs`
-//! names packs that recognition does not know.
+//! names packs that recognition does not know. `corrections` puts wrong names right.
 
 use axum::response::{IntoResponse as _, Response};
 use http::header;
@@ -14,6 +14,7 @@ use utoipa_axum::routes;
 use crate::time::rfc3339;
 use crate::{Caller, Json, Path, Problem, Routes};
 
+mod corrections;
 mod import;
 mod outcome;
 mod packs;
@@ -29,6 +30,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(list_catalogues))
         .routes(routes!(get_catalogue))
         .routes(routes!(get_catalogue_file))
+        .merge(corrections::routes())
         .merge(import::routes())
         .merge(packs::routes())
         .merge(pictures::routes())

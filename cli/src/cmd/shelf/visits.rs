@@ -14,7 +14,7 @@ use rebound_proto::v1;
 use rebound_shelf::report::{Language, MustStockCounts};
 use rebound_shelf::visit::SceneKind;
 
-use super::answer;
+use super::{answer, correct};
 use crate::cmd::select::ask_yes_no;
 use crate::cmd::submit::visit::{date, label, replaces, today, warn};
 use crate::cmd::submit::{self, JobArgs};
@@ -35,6 +35,20 @@ pub enum VisitCommand {
     List(ListArgs),
     /// Record what the rep says about an action, or answers to a question
     Answer(answer::AnswerArgs),
+    /// List the packs of a visit with their names
+    Packs {
+        /// The visit's name or id
+        visit: String,
+    },
+    /// Say what packs really are, add a missed one, or deny that a product is there
+    Correct(correct::CorrectArgs),
+    /// Undo a correction, and take back what it has taught
+    Undo {
+        /// The visit's name or id
+        visit: String,
+        /// The correction's id
+        correction: String,
+    },
     /// Give a visit another store. Its report and head office's facts follow
     Move {
         /// The visit's name or id
@@ -147,6 +161,9 @@ pub async fn visit(ctx: &mut Context, command: VisitCommand) -> Result<Exit, Fai
                 .note(&clean(&format!("Next: rebound report {} --watch", view.visit)));
         }
         VisitCommand::List(args) => list(ctx, args).await?,
+        VisitCommand::Packs { visit } => correct::packs(ctx, visit).await?,
+        VisitCommand::Correct(args) => correct::correct(ctx, args).await?,
+        VisitCommand::Undo { visit, correction } => correct::undo(ctx, visit, &correction).await?,
         VisitCommand::Answer(args) => answer::run(ctx, args).await?,
         VisitCommand::Move { visit, store } => {
             let id = find(ctx, visit).await?.id;
@@ -213,7 +230,7 @@ async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
     submit::submit(ctx, args.job, labels).await
 }
 
-async fn find(ctx: &mut Context, visit: String) -> Result<v1::Visit, Failure> {
+pub(super) async fn find(ctx: &mut Context, visit: String) -> Result<v1::Visit, Failure> {
     let request = v1::GetVisitRequest {
         visit,
         ..Default::default()

@@ -1,6 +1,7 @@
 //! Packs that recognition does not know yet, and the pictures that it has learnt.
 
 use http::StatusCode;
+use rebound_api::corrections::photo_url;
 use rebound_api::text::text_opt;
 use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
@@ -74,11 +75,6 @@ struct UnknownPack {
 impl From<v1::UnknownPack> for UnknownPack {
     fn from(pack: v1::UnknownPack) -> UnknownPack {
         let place = pack.place.unwrap_or_default();
-        // Both parts of an upload's URI are percent-encoded already.
-        let upload = pack
-            .photo
-            .strip_prefix("upload:///")
-            .and_then(|path| path.split_once('/'));
         UnknownPack {
             place: PackPlace {
                 visit: place.visit,
@@ -88,7 +84,7 @@ impl From<v1::UnknownPack> for UnknownPack {
             },
             store: pack.store,
             date: pack.date,
-            photo_url: upload.map(|(visit, photo)| format!("/v1/visits/{visit}/photos/{photo}")),
+            photo_url: photo_url(&pack.photo),
             photo: pack.photo,
             width: pack.width,
             height: pack.height,
