@@ -123,7 +123,7 @@ pub(super) async fn undo_correction(
         .visit(call, request.timeout_us, VisitRef::Id(visit.clone()))
         .await
     {
-        Ok(view) => Some(view).filter(|view| !view.row.record.archived),
+        Ok(view) => (!view.row.record.archived).then_some(view),
         // What a correction has taught outlasts its visit.
         Err(why) if may_undo && why.code == ErrorCode::NotFound => {
             let all = of_author(&service.documents, &by.environment, author_key_in(&id)).await?;
