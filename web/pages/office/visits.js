@@ -9,7 +9,7 @@ import { Dialog, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { ReportView } from "../report/report.js";
 import { decode, go, link, only } from "./address.js";
 import { figureTitle, nameOf } from "./figures.js";
-import { ask } from "./insight.js";
+import { ask, forgetAnswers } from "./insight.js";
 import { dayName, isDay, periodName } from "./periods.js";
 import { CutNotice, Download, Name, figureColumn, pageOf } from "./tables.js";
 import { DIMENSIONS, FIGURES, VIEWS } from "./words.js";
@@ -84,9 +84,13 @@ function loadVisit(id) {
   return Promise.all([call(path`/v1/visits/${id}/report?language=${language}`), call(path`/v1/visits/${id}/photos`)]);
 }
 
-/** @param {{id: string}} props */
-export function Visit({ id }) {
-  const { value: [report, { photos }] = [undefined, { photos: [] }], problem } = useLoad(() => loadVisit(id), []);
+/** @param {{id: string, canChange?: boolean}} props */
+export function Visit({ id, canChange }) {
+  const { value: [report, { photos }] = [undefined, { photos: [] }], problem, reload } = useLoad(() => loadVisit(id), []);
+  const corrected = () => {
+    forgetAnswers();
+    reload();
+  };
   const gone = id.startsWith("invented-")
     ? "This visit is invented, so it has no report and no photos."
     : "The report and the photos of this visit are no longer kept. Its figures still count, unless it was deleted.";
@@ -98,6 +102,6 @@ export function Visit({ id }) {
     ${report &&
     html`<p class="quiet">Visit of ${dayName(report.day)}</p>
       ${deleted > 0 && html`<p class="notice">${counted(deleted, "photo")} of this visit ${deleted === 1 ? "is" : "are"} no longer kept.</p>`}
-      <div lang=${language}><${ReportView} report=${report} /></div>`}
+      <div lang=${language}><${ReportView} report=${report} onCorrected=${canChange ? corrected : undefined} /></div>`}
   <//>`;
 }

@@ -53,6 +53,7 @@ export function Visit({ id }) {
   const [failure, setFailure] = useState("");
   const [dialog, setDialog] = useState("");
   const [chosenScene, setScene] = useState(/** @type {string | undefined} */ (undefined));
+  const [overruled, setOverruled] = useState(/** @type {Change[]} */ ([]));
   const lastPhoto = useRef(Promise.resolve());
 
   const isDone = changes.some((change) => change.kind === "done") || ["working", "complete"].includes(state?.visit.state ?? "");
@@ -97,7 +98,9 @@ export function Visit({ id }) {
     html`<${CameraButton} class="primary" onFiles=${(/** @type {File[]} */ files) => add(files, photo)}>
       <${Icon} name="camera" />${texts.takeAgain}
     <//>`;
-  const answers = changes.filter((change) => change.kind === "answer" && !isRefused(change));
+  const answers = changes.filter((change) => change.kind === "answer" && !isRefused(change) && !overruled.includes(change));
+  // A correction may withdraw answers, so from then on only the report knows those that were sent.
+  const corrected = () => setOverruled(changes.filter((change) => change.isConfirmed));
   const verdicts = new Map(answers.map((change) => [String(change.subject), change.json?.verdict]));
 
   const buttons = isDone
@@ -118,7 +121,7 @@ export function Visit({ id }) {
     ${isDone && (!report || unsettled.length > 0) &&
     html`<p class="notice info" role="status">${texts.reading(photos.length - unsettled.length, photos.length)}</p>`}
     ${report
-      ? html`<${ReportView} report=${report} verdicts=${verdicts} onAnswer=${answer} retakeButton=${retakeButton} />`
+      ? html`<${ReportView} report=${report} verdicts=${verdicts} onAnswer=${answer} onCorrected=${corrected} retakeButton=${retakeButton} />`
       : state || opening || photos.length
         ? html`<${PhotoGrid} visit=${id} photos=${photos} shrinking=${shrinking} retakeButton=${retakeButton} onRemove=${isDone ? undefined : remove} />`
         : !problem && html`<${Loading} label=${texts.loading} height="12rem" />`}

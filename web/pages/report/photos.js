@@ -103,7 +103,11 @@ export function Place({ report, photo, box, caption }) {
 
 /** @param {{report: Report, sku: string}} props */
 export function ProductPicture({ report, sku }) {
-  const digest = report.products.find((product) => product.sku === sku)?.picture;
+  return html`<${Picture} digest=${report.products.find((product) => product.sku === sku)?.picture} />`;
+}
+
+/** @param {{digest?: string}} props */
+export function Picture({ digest }) {
   const { value: image, problem } = useImage(digest && path`/v1/pictures/${digest}`);
   return digest && !problem && html`<span class="product">${image && html`<img src=${image} alt="" />`}</span>`;
 }

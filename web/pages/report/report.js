@@ -3,6 +3,7 @@
 import { html, useRef, useState } from "../common/preact.js";
 import { Icon } from "../common/ui.js";
 import { Figures, NotChecked, Shares } from "./checks.js";
+import { Names } from "./names.js";
 import { MarkedPhoto, Place, ProductPicture, photoOf } from "./photos.js";
 import { texts } from "./texts.js";
 
@@ -15,9 +16,10 @@ import { texts } from "./texts.js";
  * @param {Report} props.report
  * @param {Map<string, string>} [props.verdicts] Answers that the report may not have yet, by the id of their item.
  * @param {(id: string, verdict: string, place?: number) => void} [props.onAnswer]
+ * @param {() => void} [props.onCorrected] Lets the reader correct names, and hears when the report has changed.
  * @param {(photo: string | undefined) => Children} [props.retakeButton]
  */
-export function ReportView({ report, verdicts, onAnswer, retakeButton }) {
+export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButton }) {
   const inOrder = useFirstOrder();
 
   /**
@@ -78,7 +80,7 @@ export function ReportView({ report, verdicts, onAnswer, retakeButton }) {
     <div class="stack">
       <${Shares} report=${report} />
       <${NotChecked} report=${report} />
-      <${Photos} report=${report} />
+      <${Names} report=${report} onCorrected=${onCorrected} />
     </div>
   </div>`;
 }
@@ -135,16 +137,4 @@ function Task({ report, item, verdict, body, onAnswer }) {
     </div>`}
     ${(!verdict || isChanging || !onAnswer) && body(item, onAnswer && reply)}
   </li>`;
-}
-
-/**
- * All photos of the visit. They load when the reader asks for them.
- * @param {{report: Report}} props
- */
-function Photos({ report }) {
-  const [isOpen, setOpen] = useState(false);
-  return html`<details class="card" onToggle=${() => setOpen(true)}>
-    <summary><h2>${texts.photos} (${report.shelves.length})</h2></summary>
-    <div class="gallery">${isOpen && report.shelves.map(({ scene = "" }, photo) => html`<${Place} report=${report} photo=${photo} caption=${texts.scene[scene]} />`)}</div>
-  </details>`;
 }

@@ -9,7 +9,8 @@
  * @typedef {Item & {sku: string, places: Region[]}} Question
  * @typedef {Item & {photo: number}} Retake
  * @typedef {{count: number, of: number, share: number}} Ratio
- * @typedef {{id?: string, scene?: string, shelf: {width: number, height: number} | null}} Photo
+ * @typedef {{box: Box, sku?: string, brand?: string, confidence: number, duplicate_of?: object}} Facing
+ * @typedef {{job: number, task: number, id?: string, scene?: string, shelf: {width: number, height: number, facings: Facing[]} | null}} Photo
  * @typedef {{found: number, open: number, missing: number, of: number}} Stock Counts of must-stock products.
  * @typedef {Stock & {unanswered: number, score_at_least: number | null}} Findings
  */
@@ -35,7 +36,8 @@
  * @property {{name: string, sku: string, why: string}[]} prices_not_checked
  * @property {string[]} planograms_not_checked
  * @property {{brand: string, why_not_checked?: string}[]} displays
- * @property {{sku: string, picture?: string}[]} products
+ * @property {{sku: string, name: string, picture?: string}[]} products
+ * @property {{sku: string, name: string, status: string, must_stock: boolean, facings: number}[]} [assortment]
  * @property {Photo[]} shelves
  */
 

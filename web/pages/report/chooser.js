@@ -1,0 +1,48 @@
+// What a pack can be called: the likeliest products, any other by a search, or none.
+
+import { call, query } from "../common/api.js";
+import { html, useState } from "../common/preact.js";
+import { ProblemNotice, useLoad, useSettled } from "../common/ui.js";
+import { Picture } from "./photos.js";
+import { texts } from "./texts.js";
+
+/** @import { Pack, PackList, Product } from "./packs.js" */
+
+const PRODUCTS_MAX = 8;
+/** So many of the nearest packs lend their products, after the pack's own candidates. */
+const NEIGHBOURS = 3;
+
+/**
+ * @param {Pack} pack
+ * @param {PackList} list
+ */
+function likeliest({ place, sku, candidates = [] }, { packs, products }) {
+  const distance = (/** @type {Pack} */ one) => Math.hypot(one.place.box[0] - place.box[0], one.place.box[3] - place.box[3]);
+  const near = packs.filter((one) => one.place.job === place.job && one.place.task === place.task).sort((a, b) => distance(a) - distance(b));
+  const skus = new Set([sku, ...candidates, ...near.slice(0, NEIGHBOURS).map((one) => one.sku)]);
+  return [...skus].flatMap((sku) => products.filter((one) => one.sku === sku));
+}
+
+/** @param {{pack: Pack, list: PackList, isBusy?: boolean, onChoose: (label: string, sku?: string) => void}} props */
+export function Chooser({ pack, list, isBusy, onChoose }) {
+  const [typed, setTyped] = useState("");
+  const search = useSettled(typed.trim());
+  /** @type {() => Promise<{products: Product[]} | undefined>} */
+  const load = async () => (search ? call(`/v1/products${query({ search, limit: PRODUCTS_MAX })}`) : undefined);
+  const { value: found, problem } = useLoad(load, [search]);
+  const products = found?.products ?? likeliest(pack, list);
+  /** @param {{currentTarget: HTMLInputElement}} event */
+  const type = (event) => setTyped(event.currentTarget.value);
+  const none = (/** @type {string} */ label) => html`<button disabled=${isBusy} onClick=${() => onChoose(label)}>${texts.label[label]}</button>`;
+  return html`<div class="choices">${none("not-in-catalogue")}${!pack.isNew && none("not-a-pack")}</div>
+    <input type="search" maxlength="60" aria-label=${texts.search} placeholder=${texts.search} value=${typed} onInput=${type} />
+    <${ProblemNotice} problem=${problem} />
+    <ul class="product-list">
+      ${products.map(
+        ({ sku, name, size, pictures }) => html`<li key=${sku}><button disabled=${isBusy} onClick=${() => onChoose("product", sku)}>
+          <${Picture} digest=${pictures[0]} /><span><bdi>${name || sku}</bdi><small>${[sku, size].filter(Boolean).join(" · ")}</small></span>
+        </button></li>`,
+      )}
+    </ul>
+    ${found && !products.length && html`<p class="empty">${texts.noMatch}</p>`}`;
+}

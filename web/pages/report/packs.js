@@ -1,0 +1,132 @@
+// The packs of a visit, their names, and the calls that correct them.
+
+import { Problem, call, path } from "../common/api.js";
+import { html, useState } from "../common/preact.js";
+import { useLoad } from "../common/ui.js";
+import { MarkedPhoto, photoOf } from "./photos.js";
+import { texts } from "./texts.js";
+
+/** @import { Box, Report } from "./types.js" */
+
+/**
+ * @typedef {{job: string, task: number, box: Box}} PackBox
+ * @typedef {{sku: string, name: string, size?: string, pictures: string[]}} Product
+ * @typedef {{place: PackBox, row?: number, counted?: boolean, sku?: string, brand?: string, doubtful?: boolean,
+ *   recognised?: string, candidates?: string[], group?: number | null, correction?: string, isNew?: boolean}} Pack
+ * @typedef {{place: PackBox, photo_url?: string, width: number, height: number, recognised?: string}} Sample
+ * @typedef {{id: string, visit: string, by: string, at: string, approved_by?: string, label: string, sku?: string,
+ *   added: boolean, packs: number, samples: Sample[]}} Correction
+ * @typedef {{packs: Pack[], corrections: Correction[], products: Product[]}} PackList
+ */
+
+/** A name with less confidence is in doubt, in percent. */
+const SURE = 80;
+/** The most packs that one correction takes. */
+const PACKS_MAX = 100;
+
+/**
+ * What a report alone says of its packs. That needs no network, and outlasts the visit's results.
+ * @param {Report} report
+ * @returns {PackList}
+ */
+function listIn({ shelves, products }) {
+  const packs = shelves.flatMap(({ job, task, shelf }) =>
+    (shelf?.facings ?? []).map(({ box, sku, brand, confidence, duplicate_of }) => ({
+      place: { job: String(job), task, box },
+      sku,
+      brand,
+      counted: !duplicate_of,
+      doubtful: Boolean(sku ?? brand) && confidence < SURE,
+    })),
+  );
+  return { packs, corrections: [], products: products.map(({ sku, name, picture }) => ({ sku, name, pictures: picture ? [picture] : [] })) };
+}
+
+/**
+ * @param {Report} report
+ * @param {boolean} asksServer Only the server knows candidates and corrections. It computes them for each call.
+ */
+export function usePacks(report, asksServer) {
+  /** @type {() => Promise<PackList | undefined>} */
+  const load = async () => (asksServer ? call(path`/v1/visits/${report.visit}/packs`) : undefined);
+  const { value, problem, reload } = useLoad(load, [asksServer, report]);
+  return { list: value ?? listIn(report), isWhole: Boolean(value), problem, reload };
+}
+
+/**
+ * Makes one change at a time, and keeps the problem of the last.
+ * @param {() => void} onEnd Also called after a failure, which may have had its effect.
+ */
+export function useChange(onEnd) {
+  const [state, setState] = useState(/** @type {{isBusy?: boolean, problem?: Problem}} */ ({}));
+  /** @param {() => Promise<unknown>} change */
+  const run = (change) => {
+    if (state.isBusy) return;
+    setState({ isBusy: true });
+    change().then(() => setState({}), (error) => setState({ problem: Problem.from(error) })).finally(onEnd);
+  };
+  return { ...state, run };
+}
+
+/** @param {Correction} correction */
+export function correctionUrl({ visit, id }) {
+  return path`/v1/visits/${visit}/corrections/${id}`;
+}
+
+/**
+ * The index of a pack's photo in a report, or -1.
+ * @param {Report} report
+ * @param {Pack} pack
+ */
+export function photoIndex(report, { place }) {
+  return report.shelves.findIndex(({ job, task }) => String(job) === place.job && task === place.task);
+}
+
+/** @param {Pack} pack */
+export function keyOf({ place }) {
+  return `${place.job}/${place.task}/${place.box}`;
+}
+
+/**
+ * The uncorrected packs of its photo that look like this one, or that got the same name in its row.
+ * @param {Pack} pack
+ * @param {Pack[]} all
+ */
+export function equalsOf(pack, all) {
+  const { place, group, row, recognised } = pack;
+  const others = all.filter((one) => one.place.job === place.job && one.place.task === place.task && keyOf(one) !== keyOf(pack) && !one.correction);
+  return others.filter((one) => (typeof group === "number" && one.group === group) || (recognised && one.row === row && one.sku === recognised)).slice(0, PACKS_MAX);
+}
+
+/**
+ * @param {Product[]} products
+ * @param {string} [sku]
+ */
+export function productName(products, sku = "") {
+  return products.find((one) => one.sku === sku)?.name || sku;
+}
+
+/**
+ * @param {PackList} list
+ * @param {Pack} pack
+ */
+export function packName({ products, corrections }, { sku, brand, doubtful, correction }) {
+  const isForeign = corrections.find((one) => one.id === correction)?.label === "not-in-catalogue";
+  return (doubtful ? "? " : "") + (productName(products, sku) || brand || (isForeign ? texts.label["not-in-catalogue"] : texts.unknownPacks));
+}
+
+/**
+ * "3 packs: Not in our catalogue"
+ * @param {Product[]} products
+ * @param {Correction} correction
+ */
+export function correctionText(products, { label, sku, packs, added }) {
+  const name = productName(products, sku);
+  return label === "not-here" ? `${texts.label[label]}: ${name}` : `${added ? texts.added : texts.packs(packs)}: ${texts.label[label] ?? name}`;
+}
+
+/** @param {{report: Report, pack: Pack}} props */
+export function Crop({ report, pack }) {
+  const photo = photoIndex(report, pack);
+  return photo >= 0 && html`<${MarkedPhoto} ...${photoOf(report, photo)} box=${pack.place.box} zoom="pack" />`;
+}
