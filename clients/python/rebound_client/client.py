@@ -8,7 +8,7 @@ import hashlib
 import os
 import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal, Self
 
@@ -21,6 +21,7 @@ from .transport import path, request
 WAIT_SECONDS_MAX = 60
 
 Verdict = Literal["done", "not-possible", "wrong", "yes", "no"]
+Label = Literal["product", "not-in-catalogue", "not-a-pack", "not-here"]
 Scene = Literal["main", "display", "cooler"]
 
 
@@ -83,6 +84,11 @@ class Client:
             if not page["next"]:
                 return
             params["cursor"] = page["next"]
+
+    def corrections(self, author: str | None = None) -> types.CorrectionList:
+        """All who have made corrections, and the latest corrections of `author`."""
+        found: types.CorrectionList = self.call("GET", path("corrections"), params={"author": author})
+        return found
 
     def changed_reports(self, cursor: str | None = None) -> types.FeedPage:
         """The next page of reports that are new or have changed. Store its `cursor`, and pass it the next time."""
@@ -151,6 +157,27 @@ class Visit:
         """Answers the action, question or retake with this id. `place` counts a question's places from 1."""
         body = {"verdict": verdict, "note": note, **({"place": place} if place else {})}
         self.client.call("PUT", path("visits", self.id, "answers", action), json=body)
+
+    def packs(self) -> types.VisitPackList:
+        """Every pack with its name and its `place`, and the visit's corrections."""
+        found: types.VisitPackList = self.client.call("GET", path("visits", self.id, "packs"))
+        return found
+
+    def correct(
+        self, label: Label, places: Sequence[types.PackBox] = (), *, sku: str | None = None, add: bool = False
+    ) -> types.Correction:
+        """Says what the packs at these places are. `not-here` takes only a `sku`, and `add` one missed pack."""
+        body = {"label": label, "places": list(places), "sku": sku, "add": add}
+        made: types.Correction = self.client.call("POST", path("visits", self.id, "corrections"), json=body)
+        return made
+
+    def undo(self, correction: str) -> None:
+        """Takes back the correction with this id, and what it has taught."""
+        self.client.call("DELETE", path("visits", self.id, "corrections", correction))
+
+    def approve(self, correction: str) -> None:
+        """Lets a correction teach the visits of all reps. Needs the role `operator`."""
+        self.client.call("PUT", path("visits", self.id, "corrections", correction, "approval"))
 
     def move(self, store: str) -> None:
         """Gives the visit another store. Its report and head office's facts follow. Needs the role `operator`."""
