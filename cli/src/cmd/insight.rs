@@ -1,5 +1,6 @@
 //! `rebound insight`: head office's views of all stores, and the facts behind them as files.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -9,10 +10,13 @@ use rebound_api::visits::Store;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Out, Table, clean};
+use rebound_insight::review::{Sample, decode, table as reviews};
 use rebound_insight::{Answer, Day, Dimension, Figure, Period, Query, Row, Sort, View, export};
 use rebound_proto::v1;
 use serde_json::json;
 use tempfile::NamedTempFile;
+
+mod review;
 
 /// The subcommands of `rebound insight`.
 #[derive(Debug, Subcommand)]
@@ -31,6 +35,8 @@ pub enum InsightCommand {
     Gaps(ViewArgs),
     /// What is out of stock again and again
     Repeated(ViewArgs),
+    /// How often recognition is right, by the review of a random sample
+    Accuracy(ViewArgs),
     /// Which stores of the catalogue nobody has visited
     Unvisited(UnvisitedArgs),
     /// Show how many days have facts, and how many reports are not among them yet
@@ -164,6 +170,7 @@ pub async fn run(ctx: &mut Context, command: InsightCommand) -> Result<Exit, Fai
         InsightCommand::Execution(args) => view(ctx, "execution", args).await?,
         InsightCommand::Gaps(args) => view(ctx, "gaps", args).await?,
         InsightCommand::Repeated(args) => view(ctx, "repeated", args).await?,
+        InsightCommand::Accuracy(args) => view(ctx, "accuracy", args).await?,
         InsightCommand::Unvisited(args) => unvisited(ctx, args).await?,
         InsightCommand::Status => status(ctx).await?,
         InsightCommand::Export(args) => export(ctx, &args).await?,
@@ -263,6 +270,10 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         ctx.out
             .note("Open products may be missing too. `rebound insight availability --by store` counts them.");
     }
+    if answer.view == View::Accuracy && answer.total == 0 {
+        ctx.out
+            .note("Recognition is unchecked. Answer some packs under Review on head office's page.");
+    }
     if answer.invented {
         ctx.out.note(INVENTED);
     }
@@ -278,7 +289,7 @@ fn print(out: &mut Out, answer: &Answer) -> io::Result<()> {
         out.line("\nWhat changed most, in stores that were visited in both periods")?;
         out.table(&mut table(answer, &answer.changes))?;
     }
-    Ok(())
+    review::print_mistakes(out, answer.mistakes.as_deref().unwrap_or_default())
 }
 
 fn table(answer: &Answer, rows: &[Row]) -> Table {
@@ -292,9 +303,18 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
     let mut head = vec![("period", Align::Left)];
     head.extend(by.iter().map(|by| (by.name(), Align::Left)));
     head.extend(titles.iter().map(|name| (*name, Align::Right)));
-    let (has_change, has_target) = (answer.period != Period::All, answer.view == View::Share);
+    let (has_change, has_target) = (
+        answer.period != Period::All && answer.view != View::Accuracy,
+        answer.view == View::Share,
+    );
     head.extend(has_change.then_some(("change", Align::Right)));
     head.extend(has_target.then_some(("target", Align::Right)));
+    head.extend(
+        answer
+            .view
+            .is_reviewed()
+            .then_some(("after review (90% interval)", Align::Left)),
+    );
     let mut table = Table::new(&head);
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     for row in rows {
@@ -331,6 +351,12 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
         let target = main.and_then(|one| Some(format!("{:.1}%", one.target? * 100.0)));
         cells.extend(has_change.then(|| or_dash(change)));
         cells.extend(has_target.then(|| or_dash(target)));
+        cells.extend(
+            answer
+                .view
+                .is_reviewed()
+                .then(|| review::words(main.and_then(|one| one.review).unwrap_or_default())),
+        );
         table.row(cells);
     }
     table
@@ -431,12 +457,16 @@ async fn export(ctx: &mut Context, args: &ExportArgs) -> Result<(), Failure> {
     let client = ctx.client();
     let reply = client.insight_days().await?;
     let mut sheets = Vec::new();
-    for table in rebound_insight::Table::ALL.into_iter().filter(|_| args.csv) {
-        let mut sheet = Draft::new(args.folder.join(format!("{}.csv", table.name())))?;
-        sheet.0.write_all(export::csv_head(table).as_bytes())?;
+    let heads = rebound_insight::Table::ALL
+        .into_iter()
+        .map(export::csv_head)
+        .chain([reviews::csv_head()]);
+    for (table, head) in export::tables().into_iter().zip(heads).filter(|_| args.csv) {
+        let mut sheet = Draft::new(args.folder.join(format!("{table}.csv")))?;
+        sheet.0.write_all(head.as_bytes())?;
         sheets.push(sheet);
     }
-    let (mut days, mut invented) = (0, false);
+    let (mut days, mut invented, mut reviewed) = (0, false, BTreeSet::new());
     for listed in &reply.days {
         let date: Date = listed.day.parse().map_err(failed)?;
         if !(args.from.unwrap_or(Date::MIN)..=args.to.unwrap_or(Date::MAX)).contains(&date) {
@@ -444,21 +474,43 @@ async fn export(ctx: &mut Context, args: &ExportArgs) -> Result<(), Failure> {
         }
         let files =
             futures_util::future::try_join_all(listed.files.iter().map(|digest| client.file(digest))).await?;
+        let sample: Sample = match listed.sample.as_str() {
+            "" => Sample::default(),
+            digest => decode(&client.file(digest).await?).map_err(failed)?,
+        };
+        if sample.draws.iter().any(|draw| draw.is_answered()) {
+            reviewed.insert(date.first_of_month());
+        }
         let day = Day::open(&files).map_err(failed)?;
-        for (at, table) in rebound_insight::Table::ALL.into_iter().enumerate() {
+        for (at, table) in export::tables().into_iter().enumerate() {
+            let content = match (rebound_insight::Table::ALL.get(at), args.csv) {
+                (Some(table), true) => export::csv_lines(date, &day, *table),
+                (Some(table), false) => export::parquet(&day, *table),
+                (None, true) => reviews::csv_lines(&sample),
+                (None, false) => reviews::parquet(&sample),
+            };
+            let content = content.map_err(failed)?;
             if let Some(sheet) = sheets.get_mut(at) {
-                sheet
-                    .0
-                    .write_all(&export::csv_lines(date, &day, table).map_err(failed)?)?;
+                sheet.0.write_all(&content)?;
             } else {
                 let mut file = Draft::new(args.folder.join(export::path(table, &reply.environment, date)))?;
-                file.0.write_all(&export::parquet(&day, table).map_err(failed)?)?;
+                file.0.write_all(&content)?;
                 file.finish()?;
             }
         }
         (days, invented) = (days + 1, invented || listed.invented);
     }
     sheets.into_iter().try_for_each(Draft::finish)?;
+    for month in reviewed {
+        for view in ["share", "availability", "accuracy"] {
+            let query = json!({"period": "month", "from": month, "to": month, "by": "category,brand", "limit": 10_000, "compare": false});
+            let answer: Answer =
+                serde_json::from_slice(&client.insight(view, &query.to_string()).await?).map_err(failed)?;
+            let mut file = Draft::new(args.folder.join(format!("corrected/{view}-{month}.csv")))?;
+            file.0.write_all(&answer.csv().map_err(failed)?)?;
+            file.finish()?;
+        }
+    }
     let shown = json!({"days": days, "waiting": reply.waiting, "invented": invented});
     ctx.out.one(&shown, |out, _| {
         out.line(&format!("Days written to {}: {days}", args.folder.display()))

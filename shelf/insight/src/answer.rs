@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 use crate::counted::Pass;
 use crate::groups::{Key, Sum, Unit};
 use crate::query::{Dimension, Level, Period, Sort, View};
+use crate::review::{Estimate, Mistake};
 use crate::scan::Scan;
 use crate::tables::{HUNDREDTHS, WHOLE};
 
@@ -45,6 +46,9 @@ pub struct Answer {
     /// The rows of the newest period whose main figure, or its bound, changed most in the same stores. A change counts
     /// more if more was measured.
     pub changes: Vec<Row>,
+    /// Only in `accuracy`: the products with most mistakes in the whole range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mistakes: Option<Vec<Mistake>>,
 }
 
 /// The figures of one group in one period.
@@ -88,6 +92,9 @@ pub struct Figure {
     /// Only in the newest period.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub same_stores: Option<Comparison>,
+    /// For share, availability and accuracy: the figure after the review of a random sample.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub review: Option<Estimate>,
 }
 
 /// A figure over what this period and the one before have both measured in the same store.
@@ -119,7 +126,7 @@ impl Unit {
     }
 }
 
-fn rounded(number: f64) -> f64 {
+pub(crate) fn rounded(number: f64) -> f64 {
     (number * 1e6).round() / 1e6
 }
 
@@ -180,7 +187,8 @@ impl Scan {
             .filter_map(|(key, _)| Some((self.weight_of_change(*key, main)?, *key)))
             .collect();
         changes.sort_by(|one, other| other.0.total_cmp(&one.0));
-        Answer {
+        self.reviewed(Answer {
+            mistakes: None,
             view: plan.view,
             period: plan.period,
             from: plan.from,
@@ -203,7 +211,7 @@ impl Scan {
                 .take(CHANGES_MAX)
                 .map(|(_, key)| self.row(*key))
                 .collect(),
-        }
+        })
     }
 
     fn words(&self, key: Key) -> impl Iterator<Item = &String> {
@@ -292,6 +300,7 @@ impl Scan {
             let figure = Figure {
                 open: open.map(|at| self.sum(key, at)[0]),
                 same_stores: same_stores(),
+                review: None,
                 value,
                 count: (*unit == Unit::Ratio).then_some(sum[0]),
                 of: sum[1],

@@ -17,16 +17,22 @@ use crate::tables::{Kind, NOT_CHECKED, Table, meaning};
 use crate::{Answer, Day, InsightError};
 
 /// Tells spreadsheets that a file is UTF-8.
-const BYTE_ORDER_MARK: &str = "\u{feff}";
+pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
+/// The names of [`Table::ALL`], and then that of the review's table.
+pub fn tables() -> Vec<&'static str> {
+    Table::ALL
+        .into_iter()
+        .map(Table::name)
+        .chain([crate::review::table::NAME])
+        .collect()
+}
+
 /// Where a day's Parquet file belongs, in Hive's layout.
-pub fn path(table: Table, environment: &str, day: Date) -> String {
+pub fn path(table: &str, environment: &str, day: Date) -> String {
     let environment = utf8_percent_encode(environment, ESCAPED);
-    format!(
-        "{}/environment={environment}/day={day}/data.parquet",
-        table.name()
-    )
+    format!("{table}/environment={environment}/day={day}/data.parquet")
 }
 
 /// A column of an export: the table that stores it, its name and its kind.
@@ -115,14 +121,13 @@ impl From<ParquetError> for InsightError {
     }
 }
 
-/// A day's rows of one table as a Parquet file. The day is not a column: the file's [`path`] has it.
-pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
-    let field = |column @ (_, name, kind): Column| {
-        let need = if is_optional(column) {
-            "optional"
-        } else {
-            "required"
-        };
+/// Begins a file. Each column has its name, its kind, and whether it may be null.
+pub(crate) fn parquet_writer(
+    table: &str,
+    columns: impl Iterator<Item = (&'static str, Kind, bool)>,
+) -> Result<SerializedFileWriter<Vec<u8>>, ParquetError> {
+    let field = |(name, kind, is_optional): (&str, Kind, bool)| {
+        let need = if is_optional { "optional" } else { "required" };
         match kind {
             Kind::Text => format!("{need} binary {name} (STRING);"),
             Kind::Count | Kind::MaybeCount => format!("{need} int64 {name};"),
@@ -130,42 +135,56 @@ pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
             Kind::Scaled(_) => format!("{need} double {name};"),
         }
     };
-    let fields: String = columns(table).map(field).collect();
-    let schema = parse_message_type(&format!("message {} {{ {fields} }}", table.name()))?;
+    let fields: String = columns.map(field).collect();
+    let schema = parse_message_type(&format!("message {table} {{ {fields} }}"))?;
     let properties = WriterProperties::builder()
         .set_compression(Compression::SNAPPY)
         .build();
-    let mut writer = SerializedFileWriter::new(Vec::new(), Arc::new(schema), Arc::new(properties))?;
+    SerializedFileWriter::new(Vec::new(), Arc::new(schema), Arc::new(properties))
+}
+
+/// A day's rows of one table as a Parquet file. The day is not a column: the file's [`path`] has it.
+pub fn parquet(day: &Day<'_>, table: Table) -> Result<Vec<u8>, InsightError> {
+    let mut writer = parquet_writer(
+        table.name(),
+        columns(table).map(|one| (one.1, one.2, is_optional(one))),
+    )?;
     for (file, visits) in day.by_file() {
         if visits.iter().all(|visit| file.rows(table, *visit).is_empty()) {
             continue;
         }
         let mut words: Vec<ByteArray> = file.words().map(ByteArray::from).collect();
         let mut group = writer.next_row_group()?;
-        for which @ (_, name, _) in columns(table) {
+        for which @ (_, name, kind) in columns(table) {
             if let Some(empty) = words.first_mut() {
                 *empty = meaning(name, "").into();
             }
             let column = group
                 .next_column()?
                 .ok_or_else(|| InsightError::unwritable(name))?;
-            write_column(column, which, &cells(file, &visits, table, which)?, &words)?;
+            write_column(
+                column,
+                kind,
+                is_optional(which),
+                &cells(file, &visits, table, which)?,
+                &words,
+            )?;
         }
         group.close()?;
     }
     Ok(writer.into_inner()?)
 }
 
-fn write_column(
+pub(crate) fn write_column(
     mut column: SerializedColumnWriter<'_>,
-    which: Column,
+    kind: Kind,
+    is_optional: bool,
     cells: &[Option<u64>],
     words: &[ByteArray],
 ) -> Result<(), ParquetError> {
-    let known =
-        is_optional(which).then(|| Vec::from_iter(cells.iter().map(|cell| i16::from(cell.is_some()))));
+    let known = is_optional.then(|| Vec::from_iter(cells.iter().map(|cell| i16::from(cell.is_some()))));
     let (known, cells) = (known.as_deref(), cells.iter().flatten().copied());
-    match which.2 {
+    match kind {
         Kind::Text => {
             let values: Vec<_> = cells.map(|code| words[code as usize].clone()).collect();
             column
@@ -189,7 +208,7 @@ fn write_column(
 }
 
 /// Puts an apostrophe before text that a spreadsheet would run as a formula.
-fn as_text(text: &str) -> Cow<'_, str> {
+pub(crate) fn as_text(text: &str) -> Cow<'_, str> {
     if text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@']) {
         format!("'{text}").into()
     } else {
@@ -233,7 +252,7 @@ pub fn csv_lines(date: Date, day: &Day<'_>, table: Table) -> Result<Vec<u8>, Ins
 
 impl Answer {
     /// The rows as CSV. Each figure has five columns: its value, and then `_count`, `_of`, `_before` and `_target`.
-    /// Behind all those, each has `_open` and `_same_stores_change`.
+    /// Behind all those, each has `_open` and `_same_stores_change`. Last comes what the review says of each.
     pub fn csv(&self) -> Result<Vec<u8>, InsightError> {
         let mut writer = csv::Writer::from_writer(BYTE_ORDER_MARK.as_bytes().to_vec());
         let named = || {
@@ -253,6 +272,25 @@ impl Answer {
         }
         for name in &self.figures {
             head.extend(["_open", "_same_stores_change"].map(|end| format!("{name}{end}")));
+        }
+        let reviewed = || {
+            self.figures.iter().filter(|name| {
+                self.view.is_reviewed() && !["checked", "targets_met", "uncertain"].contains(&name.as_str())
+            })
+        };
+        for name in reviewed() {
+            head.extend(
+                [
+                    "review",
+                    "corrected",
+                    "low",
+                    "high",
+                    "answers",
+                    "unclear",
+                    "coverage",
+                ]
+                .map(|end| format!("{name}_{end}")),
+            );
         }
         writer.write_record(head).map_err(InsightError::unwritable)?;
         for row in &self.rows {
@@ -277,6 +315,19 @@ impl Answer {
             for figure in self.figures.iter().map(|name| row.figures.get(name)) {
                 line.push(or_empty(figure.and_then(|one| one.open)));
                 line.push(or_empty(figure.and_then(|one| Some(one.same_stores?.change))));
+            }
+            for review in reviewed().map(|name| row.figures.get(name)?.review) {
+                line.extend(review.map_or_else(Default::default, |one| {
+                    [
+                        one.status.name().to_owned(),
+                        or_empty(one.value),
+                        or_empty(one.low),
+                        or_empty(one.high),
+                        one.answers.to_string(),
+                        one.unclear.to_string(),
+                        or_empty(one.coverage),
+                    ]
+                }));
             }
             writer.write_record(line).map_err(InsightError::unwritable)?;
         }

@@ -123,6 +123,7 @@ impl View {
                 ("wrong", Ratio),
                 ("score_at_least", Mean),
             ],
+            View::Accuracy => &[("accuracy", Ratio), ("brand_accuracy", Ratio)],
             View::Gaps | View::Repeated => &[("out_of_stock", Ratio)],
         }
     }

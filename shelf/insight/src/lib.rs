@@ -3,6 +3,7 @@
 //! [`Builder::add_report`] turns a report into rows of the [`Table`]s, and [`Builder::finish`] makes a file of them. A
 //! [`Day`] reads the files of one day. A [`Scan`] takes days and gives the [`Answer`] to a [`Query`]; [`export`] writes
 //! them for other programs. A [`Span`] is a week or a month, whose stored sums save a scan from reading its days.
+//! [`review`] corrects figures by a random sample.
 
 mod answer;
 mod counted;
@@ -15,6 +16,7 @@ pub mod invent;
 mod lists;
 mod prices;
 mod query;
+pub mod review;
 mod rows;
 mod scan;
 mod sums;
@@ -25,7 +27,7 @@ mod tests;
 pub use answer::{Answer, Comparison, Figure, Row};
 pub use day::{Day, FILE_VISITS_MAX, files_to_merge};
 pub use file::{Builder, File};
-pub use lists::{DayFiles, Days, Span, Stored, StoredSums};
+pub use lists::{DayFiles, Days, Span, Stored, StoredSample, StoredSums};
 pub use query::{Dimension, Period, Query, Sort, View};
 pub use scan::{Scan, Step};
 pub use tables::Table;

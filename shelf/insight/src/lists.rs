@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::counted::Pass;
-use crate::query::Period;
+use crate::query::{Period, View};
 use crate::scan::{Scan, Step};
 use crate::sums::{CUTS, method};
 
@@ -44,12 +44,59 @@ pub struct DayFiles {
     /// Likewise for its comparison with the period before.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub comparisons: BTreeMap<Period, StoredSums>,
+    /// Likewise for its [tally](crate::review::Tally).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tallies: BTreeMap<Period, StoredSums>,
+    /// What was drawn for the review. It needs cluster version 13, because earlier builds drop it too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sample: Option<StoredSample>,
+}
+
+/// A day's [sample](crate::review::Sample) in the store, with what saves reading it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StoredSample {
+    /// Its file.
+    pub digest: String,
+    /// The file of its [frame](crate::review::Frame); `None` once nothing more can be drawn.
+    pub frame: Option<String>,
+    /// [`DayFiles::source`] at the last look for new visits.
+    pub source: u64,
+    /// How many batches were drawn.
+    pub batches: u32,
+    /// When the last one was, in µs since 1970.
+    pub drawn_us: u64,
+    /// True if a draw has an answer.
+    pub has_answers: bool,
+    /// True if it names crops in the file store.
+    pub has_crops: bool,
+    /// True if some are not cut out, or have expired.
+    pub has_uncut: bool,
 }
 
 impl DayFiles {
     /// The files of facts, in the order for [`crate::Day::open`].
     pub fn all(&self) -> Vec<Stored> {
         [&self.invented[..], &self.files].concat()
+    }
+
+    /// A hash that changes with the real visits.
+    pub fn source(&self) -> u64 {
+        xxh3_128(String::from_iter(self.files.iter().map(|file| file.digest.as_str())).as_bytes()) as u64
+    }
+
+    /// True if it may have real visits that were not drawn from.
+    pub fn has_changed_since_draw(&self) -> bool {
+        !self.files.is_empty()
+            && self
+                .sample
+                .as_ref()
+                .is_none_or(|sample| sample.source != self.source())
+    }
+
+    /// True if a reviewer has answered a draw of this day.
+    pub fn has_answers(&self) -> bool {
+        self.sample.as_ref().is_some_and(|sample| sample.has_answers)
     }
 }
 
@@ -216,11 +263,56 @@ impl Span {
         };
         lists.insert(self.period, StoredSums { source, files });
     }
+
+    /// True if a reviewer has answered a draw of this period.
+    pub fn has_answers(&self) -> bool {
+        self.days.iter().any(|(_, day)| day.has_answers())
+    }
+
+    /// True if views need not read its days. Its tally is then stored too.
+    pub fn has_sums(&self) -> bool {
+        self.current().is_some()
+    }
+
+    fn tally_source(&self) -> String {
+        let mut source = self.source.clone();
+        source.extend(
+            self.days
+                .iter()
+                .flat_map(|(_, day)| &day.sample)
+                .map(|sample| sample.digest.as_str()),
+        );
+        format!("{:032x}", xxh3_128(source.as_bytes()))
+    }
+
+    /// The digest of its tally, if that is of these facts and answers.
+    pub fn tally(&self) -> Option<String> {
+        let source = self.tally_source();
+        let mut listed = self
+            .days
+            .iter()
+            .filter_map(|(_, day)| day.tallies.get(&self.period));
+        listed.find(|one| one.source == source)?.files.first()?.clone()
+    }
+
+    /// Lists its tally in the day [`Span::listed_on`].
+    pub fn list_tally(&self, day: &mut DayFiles, digest: String) {
+        let (source, files) = (self.tally_source(), vec![Some(digest)]);
+        day.tallies.insert(self.period, StoredSums { source, files });
+    }
 }
 
 impl Scan {
+    /// The periods of the answer's rows, the newest first.
+    pub fn periods(&self, days: &Days) -> Vec<Span> {
+        Span::split(self.plan.period, days.range(self.plan.from..=self.plan.to))
+    }
+
     /// The periods that the scan needs, the newest first, and then the comparison of the newest.
     pub fn spans(&self, days: &Days) -> Vec<Span> {
+        if self.plan.view == View::Accuracy {
+            return Vec::new();
+        }
         let mut spans = Span::split(self.plan.period, days.range(self.days()));
         if let Some(comparison) = Span::comparison(&spans).filter(|_| self.plan.compares) {
             let is_marked = spans[0].sums_for(self).is_none();

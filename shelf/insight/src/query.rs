@@ -37,6 +37,8 @@ pub enum View {
     Gaps,
     /// What is out of stock again and again?
     Repeated,
+    /// How often is recognition right?
+    Accuracy,
 }
 
 /// The time that one row covers.
@@ -122,7 +124,7 @@ macro_rules! parse_by_name {
         }
     )*};
 }
-parse_by_name!(View, Period, Sort, Dimension);
+parse_by_name!(View, Period, Sort, Dimension, crate::review::Verdict);
 
 /// How to group and filter a view. Each filter is one exact value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use crate::InsightError;
 use crate::file::{Reader, damaged};
 use crate::query::Dimension;
+use crate::scan::SCENES;
 use crate::tables::{Table, meaning};
 
 /// The values of one dimension. Codes count from 0, so they can index lists.
@@ -32,8 +33,19 @@ impl Dictionary {
 }
 
 /// A dictionary for each dimension.
-#[derive(Default)]
 pub(crate) struct Dictionaries(pub [Dictionary; Dimension::COUNT]);
+
+impl Default for Dictionaries {
+    /// Code 0 is the unknown store, and a scene's code is its number.
+    fn default() -> Dictionaries {
+        let mut all = Dictionaries(Default::default());
+        all.0[Dimension::Store as usize].code("");
+        for scene in SCENES {
+            all.0[Dimension::Scene as usize].code(scene.name());
+        }
+        all
+    }
+}
 
 /// Some columns of one table of one file.
 #[derive(Default)]

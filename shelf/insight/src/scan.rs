@@ -3,6 +3,7 @@
 //! A scan goes back in time, so the first visit that it meets of a store is the latest. It decides which visit counts
 //! before it applies filters: so a filter shows exactly the part of a total that grouping would.
 
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 
 use jiff::civil::Date;
@@ -15,6 +16,7 @@ use crate::file::Reader;
 use crate::groups::{ByKey, Groups, Key};
 use crate::prices::Prices;
 use crate::query::{Dimension, Level, Plan, Query, View};
+use crate::review::Tally;
 use crate::rows::{Dictionaries, Rows};
 use crate::tables::Table;
 
@@ -27,7 +29,7 @@ const GROUPS_MAX: usize = 1_000_000;
 /// Most [`Fallback`]s of one period. Each takes 16 bytes.
 const FALLBACKS_MAX: usize = 20_000_000;
 /// The scenes in the order of their codes.
-const SCENES: [SceneKind; 4] = [
+pub(crate) const SCENES: [SceneKind; 4] = [
     SceneKind::Main,
     SceneKind::Display,
     SceneKind::Cooler,
@@ -63,6 +65,8 @@ pub struct Scan {
     fallbacks: Vec<Fallback>,
     /// Of this period.
     pub(crate) prices: Prices,
+    /// By the first day of their period.
+    pub(crate) tallies: BTreeMap<Date, Tally>,
 }
 
 /// Dimensions with their places in a key, and filters with their codes.
@@ -124,11 +128,6 @@ impl Scan {
     pub(crate) fn of(plan: Plan) -> Scan {
         let view = plan.view;
         let mut dictionaries = Dictionaries::default();
-        // Code 0 is the unknown store.
-        dictionaries.0[Dimension::Store as usize].code("");
-        for scene in SCENES {
-            dictionaries.0[Dimension::Scene as usize].code(scene.name());
-        }
         let mut selections = <[Selection; 3]>::default();
         let place = |by: &Dimension| {
             if by.is_of_visit() {
@@ -165,6 +164,7 @@ impl Scan {
             other_marks: None,
             fallbacks: Vec::new(),
             prices: Prices::default(),
+            tallies: BTreeMap::new(),
         }
     }
 
@@ -228,6 +228,7 @@ impl Scan {
             };
             match self.plan.view {
                 _ if other.is_some_and(|other| !other.is_visited) => {}
+                View::Accuracy => {}
                 View::Share => self.add_shares(visit),
                 View::Prices => self.add_prices(visit),
                 View::Execution => self.add_execution(visit),

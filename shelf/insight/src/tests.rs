@@ -9,7 +9,7 @@ mod sums;
 const MONDAY: Date = date(2026, 11, 2);
 
 /// A report with these products, each as SKU, status, price and currency.
-fn report(visit: &str, store: &str, job: u64, products: &[(&str, &str, f64, &str)]) -> Value {
+pub(crate) fn report(visit: &str, store: &str, job: u64, products: &[(&str, &str, f64, &str)]) -> Value {
     let listing = |(sku, status, _, currency): &(&str, &str, f64, &str)| {
         json!({"sku": sku, "name": "=1+1", "brand": "Ours", "category": "Tea", "own": true, "must_stock": true,
             "status": status, "facings": 1, "currency": currency})

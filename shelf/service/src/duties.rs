@@ -43,6 +43,6 @@ impl ShelfService {
 
     /// Keeps the facts of the last `days` days up to date. This server must lead.
     pub async fn keep_facts(&self, days: u32) {
-        self.facts.lead(days).await;
+        self.facts.lead(&self.reports, days).await;
     }
 }

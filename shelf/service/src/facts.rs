@@ -13,7 +13,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::visits::{DELETED, parse_date};
 use rebound_core::types::{EntryId, Time};
 use rebound_insight::{DayFiles, Days, File, InsightError, Stored};
-use rebound_service::backend::{Digest, FileError, FileStore, Name, NodeError, Receivers};
+use rebound_service::backend::{Digest, FileError, FileStore, Host, Name, NodeError, Receivers};
 use rebound_service::documents::DocumentStore;
 use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, ErrorCode, Service};
 use serde::Serialize;
@@ -24,9 +24,14 @@ use crate::catalogues::Catalogues;
 use crate::revisions::Revisions;
 use crate::threads::Threads;
 
+mod crops;
 mod keeper;
+mod samples;
 mod scans;
 mod sums;
+
+pub(crate) use crops::CUT_AT_ONCE;
+pub(crate) use samples::{BATCHES_MAX, first_reviewable};
 
 const PREFIX: &str = "facts/";
 const PROGRESS: &str = "facts/progress";
@@ -35,6 +40,7 @@ const VIEWS_MAX: usize = 4;
 
 /// The facts of all environments.
 pub struct Facts {
+    host: Arc<dyn Host>,
     files: Arc<dyn FileStore>,
     receivers: Arc<dyn Receivers>,
     documents: DocumentStore,
@@ -42,6 +48,8 @@ pub struct Facts {
     catalogues: Catalogues,
     revisions: Revisions,
     pub(crate) turns: Arc<Semaphore>,
+    /// Lets one photo be decoded at a time.
+    cutting: Arc<Semaphore>,
     /// Held from reading a day's list until its new one is written.
     pub(crate) writing: Mutex<()>,
     /// The environments that may need new sums, each with the digests of sums that could not be read.
@@ -69,6 +77,8 @@ impl Facts {
     ) -> Facts {
         let processors = scheduler.host.processors();
         Facts {
+            host: scheduler.host.clone(),
+            cutting: Arc::new(Semaphore::new(1)),
             files: scheduler.files.clone(),
             receivers: scheduler.receivers.clone(),
             documents: scheduler.documents.clone(),
@@ -152,7 +162,7 @@ impl Facts {
         for (name, new) in months {
             let replace = |days: &mut Days| {
                 days.extend(new);
-                days.retain(|_, day| !day.all().is_empty());
+                days.retain(|_, day| !day.all().is_empty() || day.sample.is_some());
             };
             self.change(environment, &name, replace).await?;
         }
@@ -220,18 +230,33 @@ impl Facts {
         Ok(backlog)
     }
 
-    /// The files that the sweep must keep: those of facts, and those of sums.
+    /// The files that the sweep must keep: facts and answers, and then those whose loss needs no alarm.
     pub async fn used(&self, environment: &str) -> Result<[Vec<Digest>; 2], NodeError> {
-        let days = self.days(environment).await?;
-        let files = days.values().flat_map(DayFiles::all);
-        let sums = days
-            .values()
-            .flat_map(|day| day.sums.values().chain(day.comparisons.values()));
-        let sums = sums.flat_map(|sums| sums.files.iter().flatten());
-        Ok([
-            files.filter_map(|file| file.digest.parse().ok()).collect(),
-            sums.filter_map(|digest| digest.parse().ok()).collect(),
-        ])
+        let (mut facts, mut others) = (Vec::<String>::new(), Vec::<String>::new());
+        for (date, day) in self.days(environment).await? {
+            facts.extend(day.all().into_iter().map(|file| file.digest));
+            for sums in [&day.sums, &day.comparisons, &day.tallies] {
+                others.extend(sums.values().flat_map(|sums| &sums.files).flatten().cloned());
+            }
+            let Some(listed) = day.sample.clone() else {
+                continue;
+            };
+            if listed.has_crops {
+                let sample = unless_lost(self.sample(environment, date, &day).await);
+                others.extend(
+                    sample
+                        .map_err(|why| NodeError::Unreadable(why.message))?
+                        .pictures(),
+                );
+            }
+            facts.extend(listed.has_answers.then(|| listed.digest.clone()));
+            others.extend(listed.frame.into_iter().chain([listed.digest]));
+        }
+        Ok([facts, others].map(|all| {
+            all.iter()
+                .filter_map(|digest| digest.parse::<Digest>().ok())
+                .collect()
+        }))
     }
 
     pub(crate) async fn put(&self, environment: &str, file: File) -> Result<Stored, FileError> {
@@ -273,6 +298,14 @@ impl Facts {
         let name = Name::new(environment, digest.parse()?)?;
         let parts = self.files.get(&name).await?;
         Ok(parts.try_collect::<Vec<Bytes>>().await?.concat())
+    }
+}
+
+/// A lost file must not hold up other work. Views name it.
+fn unless_lost<T: Default>(outcome: Result<T, ApiError>) -> Result<T, ApiError> {
+    match outcome {
+        Err(lost) if lost.code == ErrorCode::NotFound => Ok(T::default()),
+        other => other,
     }
 }
 

@@ -13,9 +13,13 @@ use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, CallContext, calls};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::facts::{Facts, refusal};
+use crate::facts::{BATCHES_MAX, Facts, refusal};
 use crate::service::ShelfService;
 use crate::shelf::{date, search, store_page, stores_matching};
+
+mod review;
+
+use review::{answer_draw, next_draws};
 
 /// How long a view waits for its turn.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(45);
@@ -31,6 +35,8 @@ calls! {
     "Insight/View", READ => view(v1::InsightViewRequest) -> v1::InsightViewReply;
     "Insight/Days", READ => days(v1::InsightDaysRequest) -> v1::InsightDaysReply;
     "Insight/Unvisited", READ => unvisited(v1::UnvisitedRequest) -> v1::UnvisitedReply;
+    "Insight/NextDraws", OPERATE => next_draws(v1::NextDrawsRequest) -> v1::NextDrawsReply;
+    "Insight/AnswerDraw", OPERATE => answer_draw(v1::AnswerDrawRequest) -> v1::AnswerDrawReply;
     "Insight/Rebuild", OPERATE => rebuild(v1::RebuildInsightRequest) -> v1::RebuildInsightReply;
     "Insight/Invent", ADMIN => invent(v1::InventVisitsRequest) -> v1::InventVisitsReply;
 }
@@ -70,7 +76,14 @@ async fn view(
 
     // The blocking work shares the turn, so it is held until that ends, even if the caller has left.
     let turn = Arc::new(turn(facts).await?);
-    let scan = facts.scan(environment, scan, &days, today, &turn).await?;
+    let mut scan = facts.scan(environment, scan, &days, today, &turn).await?;
+    if view.is_reviewed() && days.values().any(|day| day.has_answers()) {
+        for span in scan.periods(&days) {
+            if span.has_answers() {
+                scan.add_tally(&span, facts.tally(environment, &span, &turn).await?);
+            }
+        }
+    }
     let json = facts.compute(move || {
         let _turn = turn;
         Ok(serde_json::to_vec(&scan.finish(invented)))
@@ -144,6 +157,7 @@ async fn days(
             bytes: day.all().iter().map(|file| file.bytes).sum(),
             files: day.all().into_iter().map(|file| file.digest).collect(),
             invented: !day.invented.is_empty(),
+            sample: day.sample.map(|listed| listed.digest).unwrap_or_default(),
         });
     Ok(v1::InsightDaysReply {
         environment: environment.to_owned(),
@@ -165,12 +179,22 @@ async fn rebuild(
     service.revisions.note_stored(environment);
     let mut lost_days = facts.replace_damaged(environment).await?;
     for (date, mut day) in facts.days(environment).await? {
-        let digests: Vec<_> = day.all().into_iter().map(|file| file.digest).collect();
+        let mut digests: Vec<_> = day.all().into_iter().map(|file| file.digest).collect();
+        if let Some(listed) = day.sample.clone() {
+            digests.extend(listed.frame.into_iter().chain([listed.digest]));
+        }
         let lost = service.files.missing(environment, &digests).await?;
         if !lost.is_empty() {
             tracing::error!(environment, %date, files = lost.len(), "files of facts are lost");
             day.files.retain(|file| !lost.contains(&file.digest));
             day.invented.retain(|file| !lost.contains(&file.digest));
+            day.sample.take_if(|listed| lost.contains(&listed.digest));
+            // Without its frame, a further batch would draw from the same visits again.
+            if let Some(listed) = &mut day.sample
+                && listed.frame.as_ref().is_some_and(|frame| lost.contains(frame))
+            {
+                (listed.frame, listed.batches) = (None, BATCHES_MAX);
+            }
             facts.set_days(environment, [(date, day)].into()).await?;
             lost_days.push(date.to_string());
         }

@@ -25,6 +25,7 @@ mod shop;
 // The tests.
 mod costs;
 mod refusals;
+mod reviews;
 mod seeds;
 mod steps;
 mod stories;

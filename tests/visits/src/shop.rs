@@ -81,6 +81,11 @@ pub fn photo_of(objects: Vec<Value>, mark: &str) -> Bytes {
     picture(&json!({"objects": objects, "photo": photo, "gallery": "0", "mark": mark}).to_string())
 }
 
+/// A PNG shows one pack in its top left corner.
 pub fn recognise(photo: &Bytes) -> Bytes {
+    if photo.starts_with(b"\x89PNG") {
+        let pack = json!({"class": "product", "confidence": 0.9, "box": [30, 30, 220, 330], "candidates": [{"sku": "0", "score": 0.99}]});
+        return recognise(&photo_of(vec![pack], ""));
+    }
     photo.slice(JPEG.len()..)
 }

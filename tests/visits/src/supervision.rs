@@ -82,7 +82,7 @@ impl App<'_> {
             let table = export::parquet(&Day::open(&files).unwrap(), Table::Visits).unwrap();
             let path = format!(
                 "insight/{}",
-                export::path(Table::Visits, self.tenant, day.day.parse().unwrap())
+                export::path("visits", self.tenant, day.day.parse().unwrap())
             );
             assert_eq!(
                 Digest::of(&cluster.report_bucket.objects()[&path]),

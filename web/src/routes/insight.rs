@@ -1,14 +1,18 @@
-//! Head office's views of all stores.
+//! Head office's views of all stores, and the review that checks them.
 
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
+use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use rebound_insight::review::{Queue, Verdict};
 use rebound_insight::{Answer, View};
 use rebound_proto::v1;
 use rebound_proto::v1::insight_client::InsightClient;
+use serde::Deserialize;
+use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use crate::{Caller, Path, Problem, Query, Routes};
+use crate::{Caller, Json, Path, Problem, Query, Routes};
 
 /// Longest answer of the cluster, in bytes.
 const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -17,6 +21,8 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(get_insight))
         .routes(routes!(get_insight_csv))
+        .routes(routes!(next_draws))
+        .routes(routes!(answer_draw, undo_draw_answer))
 }
 
 async fn ask(caller: &Caller, view: &str, query: &rebound_insight::Query) -> Result<Bytes, Problem> {
@@ -73,4 +79,79 @@ async fn get_insight_csv(
         (http::HeaderName::from_static("rebound-total"), total.to_string()),
     ];
     Ok((headers, csv).into_response())
+}
+
+/// Which period to review.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReviewPeriod {
+    /// `week`, or by default `month`.
+    period: Option<String>,
+    /// One of its days; by default today.
+    #[schema(format = Date)]
+    day: Option<String>,
+    /// True draws from the newest visits first. Set it when a review begins.
+    draw: Option<bool>,
+}
+
+/// Gives the next 20 random draws that have no answer.
+#[utoipa::path(post, path = "/v1/review/draws", tag = "insight", request_body = ReviewPeriod,
+    responses((status = 200, description = "Draws, in the order in which to answer them.", body = Queue)))]
+async fn next_draws(caller: Caller, Json(asked): Json<ReviewPeriod>) -> Result<Response, Problem> {
+    let request = v1::NextDrawsRequest {
+        timeout_us: 0,
+        period: asked.period.unwrap_or_default(),
+        day: asked.day.unwrap_or_default(),
+        draw: asked.draw.unwrap_or_default(),
+    };
+    let json = InsightClient::new(caller.channel())
+        .next_draws(request)
+        .await?
+        .into_inner()
+        .json;
+    Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+/// What a reviewer sees.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReviewAnswer {
+    verdict: Verdict,
+    /// Only with the verdict `product`.
+    sku: Option<String>,
+    /// Only with the verdict `brand`.
+    brand: Option<String>,
+}
+
+/// Answers a draw.
+///
+/// Safe to repeat; another answer takes the place of the first. No report changes.
+#[utoipa::path(put, path = "/v1/review/draws/{id}/answer", tag = "insight", params(("id" = String, Path)),
+    request_body = ReviewAnswer, responses((status = 204, description = "The answer is recorded.")))]
+async fn answer_draw(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(answer): Json<ReviewAnswer>,
+) -> Result<StatusCode, Problem> {
+    let request = v1::AnswerDrawRequest {
+        timeout_us: 0,
+        id,
+        verdict: Some(answer.verdict.name().to_owned()),
+        sku: answer.sku.unwrap_or_default(),
+        brand: answer.brand.unwrap_or_default(),
+    };
+    InsightClient::new(caller.channel()).answer_draw(request).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Takes the answer to a draw back.
+#[utoipa::path(delete, path = "/v1/review/draws/{id}/answer", tag = "insight", params(("id" = String, Path)),
+    responses((status = 204, description = "The draw has no answer.")))]
+async fn undo_draw_answer(caller: Caller, Path(id): Path<String>) -> Result<StatusCode, Problem> {
+    let request = v1::AnswerDrawRequest {
+        id,
+        ..Default::default()
+    };
+    InsightClient::new(caller.channel()).answer_draw(request).await?;
+    Ok(StatusCode::NO_CONTENT)
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use jiff::civil::Date;
 use rebound_insight::{
-    Builder, Day, DayFiles, Days, InsightError, Span, Stored, Table, export, files_to_merge,
+    Builder, Day, DayFiles, Days, InsightError, Span, Stored, Table, export, files_to_merge, review,
 };
 use rebound_service::backend::NodeError;
 use rebound_service::documents::unless_damaged;
@@ -19,7 +19,8 @@ use rebound_shelf::read::Index;
 use rebound_shelf::report::Report;
 use tokio::time::Instant;
 
-use super::Facts;
+use super::{Facts, unless_lost};
+use crate::reports::Reports;
 
 /// Shortest pause between two rounds.
 pub(super) const PAUSE: Duration = Duration::from_secs(2);
@@ -28,7 +29,7 @@ pub(super) const PAUSE_PER_WORK: u32 = 10;
 /// Longest pause. After a failed round the pause doubles up to this.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How often all environments are looked at, also those without a new report.
-const ALL_EVERY: Duration = Duration::from_secs(600);
+pub(super) const ALL_EVERY: Duration = Duration::from_secs(600);
 /// How many reports are taken in before the progress is noted.
 const BATCH: usize = 200;
 
@@ -42,11 +43,16 @@ struct Known {
 
 impl Facts {
     /// Keeps the facts of the last `days` days up to date. This server must lead.
-    pub(crate) async fn lead(&self, days: u32) {
-        futures_util::future::join(self.keep_days(days), self.keep_sums()).await;
+    pub(crate) async fn lead(&self, reports: &Reports, days: u32) {
+        futures_util::future::join3(
+            self.keep_days(reports, days),
+            self.keep_sums(),
+            self.keep_samples(reports),
+        )
+        .await;
     }
 
-    async fn keep_days(&self, days: u32) {
+    async fn keep_days(&self, reports: &Reports, days: u32) {
         // The environments that have new reports, and those whose days are to be closed.
         let (mut new, mut to_close) = (BTreeSet::new(), BTreeSet::new());
         let (mut all_at, mut pause) = (Instant::now(), PAUSE);
@@ -67,7 +73,7 @@ impl Facts {
                     }
                     let oldest = today.saturating_sub(Duration::from_secs(u64::from(days) * 86_400));
                     for environment in std::mem::take(&mut new) {
-                        if let Err(why) = self.take_in(&environment, oldest).await {
+                        if let Err(why) = self.take_in(reports, &environment, oldest).await {
                             failed(
                                 &environment,
                                 &why.message,
@@ -130,7 +136,7 @@ impl Facts {
                     self.set_days(environment, [(date, day.clone())].into()).await?;
                 }
                 if !day.copied && self.receivers.has_bucket() {
-                    self.copy(environment, date, &day.files).await?;
+                    self.copy(environment, date, &day).await?;
                     day.copied = true;
                     self.set_days(environment, [(date, day)].into()).await?;
                 }
@@ -144,18 +150,26 @@ impl Facts {
         outcome
     }
 
-    async fn take_in(&self, environment: &str, oldest: Date) -> Result<(), ApiError> {
+    async fn take_in(&self, reports: &Reports, environment: &str, oldest: Date) -> Result<(), ApiError> {
         let _writing = self.writing.lock().await;
         let (backlog, mut known) = (self.backlog(environment).await?, None);
         for (date, visits) in &backlog.deleted {
             self.remove(environment, *date, visits).await?;
+            let edit = self.edit_sample(environment, *date, |sample, _| {
+                sample.draws.retain(|draw| !visits.contains(&draw.visit))
+            });
+            unless_lost(edit.await)?;
         }
         for batch in backlog.reports.chunks(BATCH) {
             let (mut builders, mut done) = (BTreeMap::<Date, Builder>::new(), 0);
+            let mut revised = BTreeMap::<Date, Vec<String>>::new();
             for (id, visit) in batch {
                 let report = self.report(environment, visit, &mut known).await?;
                 if let Some(report) = report.filter(|report| report.day >= oldest) {
                     builders.entry(report.day).or_default().add_report(&report);
+                    if report.revision > 1 {
+                        revised.entry(report.day).or_default().push(report.visit);
+                    }
                 }
                 done = backlog.covers.min(*id);
             }
@@ -164,7 +178,11 @@ impl Facts {
                 visits += builder.visits() as u64;
                 days.insert(date, self.append(environment, date, builder).await?);
             }
+            revised.retain(|date, _| days[date].sample.is_some());
             self.set_days(environment, days).await?;
+            for (date, visits) in revised {
+                unless_lost(self.follow(reports, environment, date, visits).await)?;
+            }
             self.set_progress(environment, done).await?;
             metrics::counter!("rebound_insight_visits_total").increment(visits);
         }
@@ -294,14 +312,20 @@ impl Facts {
     }
 
     /// Writes a day's tables into the bucket.
-    async fn copy(&self, environment: &str, date: Date, files: &[Stored]) -> Result<(), ApiError> {
-        let files = self.fetch(environment, date, files).await?;
+    async fn copy(&self, environment: &str, date: Date, day: &DayFiles) -> Result<(), ApiError> {
+        let files = self.fetch(environment, date, &day.files).await?;
+        let sample = match self.sample(environment, date, day).await {
+            sample if day.has_answers() => sample?,
+            sample => unless_lost(sample)?,
+        };
         let tables = self.compute(move || {
             let day = Day::open(&files)?;
             let tables = Table::ALL.into_iter().map(|table| export::parquet(&day, table));
-            tables.collect::<Result<Vec<_>, InsightError>>()
+            tables
+                .chain([review::table::parquet(&sample)])
+                .collect::<Result<Vec<_>, InsightError>>()
         });
-        for (table, content) in Table::ALL.into_iter().zip(tables.await?) {
+        for (table, content) in export::tables().into_iter().zip(tables.await?) {
             let path = format!("insight/{}", export::path(table, environment, date));
             let copied = self.receivers.replace(&path, &content).await;
             copied.map_err(|error| ApiError::unavailable(&format!("{}: {}", error.why, error.detail)))?;

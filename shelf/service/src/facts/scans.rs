@@ -14,7 +14,7 @@ use super::Facts;
 /// How many days' files, or periods' sums, a view fetches at once.
 const AHEAD: usize = 16;
 
-type Turn = Arc<OwnedSemaphorePermit>;
+pub(super) type Turn = Arc<OwnedSemaphorePermit>;
 
 impl Facts {
     /// Adds each period from its sums, or else from its days.

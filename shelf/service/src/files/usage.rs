@@ -33,10 +33,10 @@ impl FileUsage for ShelfService {
         let galleries = self.galleries.list(environment).await?;
         let files = galleries.iter().flat_map(files_of);
         add(None, files.filter_map(|digest| digest.parse().ok()).collect());
-        let [facts, sums] = self.facts.used(environment).await?;
+        let [facts, others] = self.facts.used(environment).await?;
         add(Some("a file of facts"), facts);
-        // The leader makes lost sums again.
-        add(None, sums);
+        // The leader makes lost sums again, and a review goes on without a crop.
+        add(None, others);
         add(None, self.inventories.used(environment).await?);
 
         let kept = self.documents.kept(environment, CATALOGUE).await?;

@@ -1,0 +1,262 @@
+//! Which draws count in a period, and with what weight. Start with [`Census`].
+
+use std::collections::HashMap;
+
+use rebound_shelf::visit::SceneKind;
+use serde::{Deserialize, Serialize};
+
+use super::sample::{Draw, Label, Sample, Subject};
+use crate::counted::{Counted, Marks};
+use crate::query::Dimension::{
+    self, Brand, Category, Chain, Channel, Own, Product, Region, Rep, Scene, Store,
+};
+use crate::rows::{Dictionaries, Rows};
+use crate::scan::SCENES;
+use crate::tables::{NOT_CHECKED, PRESENT, Table};
+use crate::{Day, InsightError};
+
+/// The first dimensions, in their order. The visit and the day follow.
+const OF_VISITS: [Dimension; 5] = [Region, Chain, Channel, Store, Rep];
+
+/// What a later visit replaces as a whole: a section, or the check of a product.
+pub(super) struct Part {
+    pub subject: Subject,
+    /// Its facings, or 1 for a must-stock product that was found.
+    pub size: u64,
+    mark: u32,
+}
+
+fn section_mark(category: u32, scene: u32) -> u32 {
+    2 * (category * SCENES.len() as u32 + scene)
+}
+
+fn product_mark(product: u32) -> u32 {
+    2 * product + 1
+}
+
+pub(super) struct Visit<'a> {
+    pub id: &'a str,
+    pub parts: &'a [Part],
+    /// By [`OF_VISITS`].
+    codes: [u32; 5],
+    words: &'a Dictionaries,
+}
+
+/// Goes through a day's visits, the latest first. A file is unpacked only from its first visit to its last.
+pub(super) fn walk(
+    day: &Day<'_>,
+    words: &mut Dictionaries,
+    mut each: impl FnMut(Visit<'_>),
+) -> Result<(), InsightError> {
+    let mut files: Vec<Option<(Vec<u64>, [Rows; 3])>> = day.files.iter().map(|_| None).collect();
+    let last: HashMap<usize, usize> = day.visits.iter().copied().collect();
+    let mut parts = Vec::new();
+    for &(at, index) in &day.visits {
+        let file = &day.files[at];
+        let (ids, tables) = match files[at].take() {
+            Some(loaded) => loaded,
+            None => (
+                file.column(Table::Visits, "visit")?,
+                [
+                    words.load(file, Table::Visits, OF_VISITS.into_iter(), &[])?,
+                    words.load(
+                        file,
+                        Table::Shares,
+                        [Category, Scene].into_iter(),
+                        &["category_facings"],
+                    )?,
+                    words.load(
+                        file,
+                        Table::Products,
+                        [Product].into_iter(),
+                        &["own", "must_stock", "status", "in_doubt"],
+                    )?,
+                ],
+            ),
+        };
+        parts.clear();
+        add_sections(&mut parts, &tables[1], file.rows(Table::Shares, index));
+        add_checks(&mut parts, &tables[2], file.rows(Table::Products, index));
+        each(Visit {
+            id: file.word(ids[index]),
+            parts: &parts,
+            codes: OF_VISITS.map(|by| tables[0].code(by, index)),
+            words,
+        });
+        files[at] = (last[&at] != index).then_some((ids, tables));
+    }
+    Ok(())
+}
+
+fn add_sections(parts: &mut Vec<Part>, shares: &Rows, rows: std::ops::Range<usize>) {
+    let [facings] = shares.numbers();
+    for row in rows.filter(|row| shares.code(Scene, *row) < SceneKind::Other as u32) {
+        let mark = section_mark(shares.code(Category, row), shares.code(Scene, row));
+        parts.push(Part {
+            subject: Subject::Facing,
+            size: facings(row),
+            mark,
+        });
+    }
+    parts.dedup_by_key(|part| part.mark);
+}
+
+fn add_checks(parts: &mut Vec<Part>, products: &Rows, rows: std::ops::Range<usize>) {
+    let [own, must_stock, status, in_doubt] = products.numbers();
+    for row in rows {
+        if own(row) + must_stock(row) > 0 && (status(row) != NOT_CHECKED || in_doubt(row) == 1) {
+            let size = u64::from(must_stock(row) == 1 && status(row) == PRESENT);
+            parts.push(Part {
+                subject: Subject::Finding,
+                size,
+                mark: product_mark(products.code(Product, row)),
+            });
+        }
+    }
+}
+
+/// A draw that counts in a period.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Weighted {
+    pub draw: Draw,
+    /// For how many facings or findings it stands.
+    pub weight: f64,
+    /// What the facts say of its visit now, by dimension.
+    visit: Vec<String>,
+}
+
+impl Weighted {
+    /// Its value in a dimension, if it had this label.
+    pub fn word<'a>(&'a self, label: &'a Label, by: Dimension) -> &'a str {
+        match by {
+            Category => &label.category,
+            Brand => &label.brand,
+            Product => &label.product,
+            Scene => self.draw.scene.name(),
+            Own => ["false", "true"][usize::from(label.own)],
+            _ => self.visit.get(by as usize).map_or("", String::as_str),
+        }
+    }
+
+    pub fn matches(&self, label: &Label, slice: &[(Dimension, String)]) -> bool {
+        slice
+            .iter()
+            .all(|(by, word)| self.word(label, *by) == word.as_str())
+    }
+}
+
+/// The answers that count in one period.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Tally {
+    pub(super) answers: Vec<Weighted>,
+    /// By subject, the part of the period that clear answers stand for.
+    pub(super) coverage: [f64; 2],
+}
+
+/// Reads the days of one period. As in the views, a store counts by its latest visit.
+#[derive(Default)]
+pub struct Census {
+    words: Dictionaries,
+    /// By store.
+    marks: Vec<Marks>,
+    /// How many facings count, and how many findings.
+    sizes: [u64; 2],
+    draws: Vec<Weighted>,
+}
+
+impl Census {
+    /// Adds a day. The newest comes first.
+    pub fn add(&mut self, day: &Day<'_>, sample: &Sample) -> Result<(), InsightError> {
+        let Census {
+            words,
+            marks,
+            sizes,
+            draws,
+        } = self;
+        let (mut drawn, first) = (HashMap::<&str, Vec<(u32, &Draw)>>::new(), draws.len());
+        for draw in sample
+            .draws
+            .iter()
+            .filter(|draw| !draw.is_lost || draw.is_answered())
+        {
+            let mark = match draw.subject {
+                Subject::Facing => section_mark(
+                    words.0[Category as usize].code(&draw.counted.category),
+                    draw.scene as u32,
+                ),
+                Subject::Finding => product_mark(words.0[Product as usize].code(&draw.counted.product)),
+            };
+            drawn.entry(&draw.visit).or_default().push((mark, draw));
+        }
+        walk(day, words, |visit| {
+            let store = visit.codes[Store as usize] as usize;
+            marks.resize_with(marks.len().max(store + 1), Marks::default);
+            marks[0] = Marks::default();
+            let mut counted = Counted {
+                marks: &mut marks[store],
+                other: None,
+            };
+            let own = drawn.remove(visit.id).unwrap_or_default();
+            for part in visit
+                .parts
+                .iter()
+                .filter(|part| counted.is_first(part.mark) && part.size > 0)
+            {
+                sizes[part.subject as usize] += part.size;
+                for &(_, draw) in own.iter().filter(|(mark, _)| *mark == part.mark) {
+                    let known = visit
+                        .words
+                        .0
+                        .iter()
+                        .zip(visit.codes)
+                        .map(|(all, code)| all.words[code as usize].clone());
+                    draws.push(Weighted {
+                        draw: draw.clone(),
+                        weight: draw.population as f64 / draw.drawn as f64,
+                        visit: known
+                            .chain([draw.visit.clone(), draw.id.day.to_string()])
+                            .collect(),
+                    });
+                }
+            }
+        })?;
+        draws[first..].sort_by_key(|one| one.draw.id);
+        Ok(())
+    }
+
+    /// For each batch and subject: the draws that need an answer, in their order, and those without a pack.
+    pub(super) fn strata(&self) -> Vec<(Vec<&Weighted>, Vec<&Weighted>)> {
+        let key = |one: &Weighted| (one.draw.id.day, one.draw.id.batch, one.draw.subject);
+        let strata = self.draws.chunk_by(|one, next| key(one) == key(next));
+        strata
+            .map(|all| all.iter().partition(|one| !one.draw.crops.is_empty()))
+            .collect()
+    }
+
+    /// Weighs the answers. Those behind a draw without an answer do not count yet: somebody has chosen them.
+    pub fn tally(&self) -> Tally {
+        let mut tally = Tally::default();
+        for (asked, trusted) in self.strata() {
+            let answered = asked.iter().take_while(|one| one.draw.is_answered()).count();
+            for &one in &asked[..answered] {
+                let weight = one.weight * asked.len() as f64 / answered as f64;
+                tally.answers.push(Weighted {
+                    weight,
+                    ..one.clone()
+                });
+            }
+            if answered > 0 {
+                tally.answers.extend(trusted.into_iter().cloned());
+            }
+        }
+        for one in tally
+            .answers
+            .iter()
+            .filter(|one| one.draw.is_counted && !one.draw.is_unclear())
+        {
+            let at = one.draw.subject as usize;
+            tally.coverage[at] += one.weight / self.sizes[at] as f64;
+        }
+        tally
+    }
+}

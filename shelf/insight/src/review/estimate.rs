@@ -1,0 +1,238 @@
+//! Corrects figures by the reviewed sample. Start with [`Estimate::new`].
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::census::{Tally, Weighted};
+use super::mistakes::mistakes;
+use super::sample::{Label, Subject};
+use crate::answer::rounded;
+use crate::counted::Pass;
+use crate::groups::{Codes, Key};
+use crate::query::{Dimension, Level, View};
+use crate::{Answer, Scan, Span};
+
+/// Fewest clear answers that give an estimate, and fewest visits that they must be from.
+const ANSWERS_MIN: u64 = 20;
+const VISITS_MIN: usize = 3;
+/// A sample without an error may have missed this many, with a chance of 5 %: the rule of three.
+const UNSEEN_ERRORS: f64 = 3.0;
+
+/// How far a figure was reviewed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schema(as = ReviewStatus)]
+pub enum Status {
+    /// No answer is about it.
+    #[default]
+    Unchecked,
+    /// It has fewer than 20 clear answers, or they are from fewer than 3 visits.
+    TooFewAnswers,
+    /// It has a value and an interval.
+    Estimated,
+}
+
+impl Status {
+    /// The name that JSON has.
+    pub fn name(self) -> &'static str {
+        ["unchecked", "too-few-answers", "estimated"][self as usize]
+    }
+}
+
+/// What the review says about a figure.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ReviewEstimate)]
+pub struct Estimate {
+    /// Whether there is a value.
+    pub status: Status,
+    /// How many clear answers are about the figure.
+    pub answers: u64,
+    /// How often the answer was "cannot tell".
+    pub unclear: u64,
+    /// The corrected figure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<f64>,
+    /// The lower end of its 90 % interval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub low: Option<f64>,
+    /// The upper end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub high: Option<f64>,
+    /// About what part of the whole period clear answers stand for, from 0 to 1. The rest is taken to be like it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<f64>,
+}
+
+/// The 95th percentile of Student's t, by its series. It is 0.3 % too low at 2 degrees of freedom, and better above.
+fn t_quantile(freedom: f64) -> f64 {
+    [0.433_877, 0.983_002, 1.420_203, 1.523_769, 1.644_854]
+        .into_iter()
+        .fold(0.0, |sum, term| sum / freedom + term)
+}
+
+impl Estimate {
+    /// Estimates a ratio of weighted sums. `term` gives what an answer adds above and below the line, if it belongs.
+    ///
+    /// The variance is that of the linearised ratio, with each visit as one observation.
+    fn new(tally: &Tally, subject: Subject, term: impl Fn(&Weighted) -> Option<[f64; 2]>) -> Estimate {
+        let (mut estimate, mut visits) = (Estimate::default(), BTreeMap::<_, [f64; 2]>::new());
+        let (mut weights, mut squares) = (0.0, 0.0);
+        for one in tally.answers.iter().filter(|one| one.draw.subject == subject) {
+            let Some([above, below]) = term(one) else { continue };
+            if one.draw.is_answered() {
+                estimate.status = Status::TooFewAnswers;
+                if one.draw.is_unclear() {
+                    estimate.unclear += 1;
+                    continue;
+                }
+                estimate.answers += 1;
+                weights += one.weight;
+                squares += one.weight * one.weight;
+            }
+            let sums = visits.entry((one.draw.id.day, &one.draw.visit)).or_default();
+            *sums = [sums[0] + one.weight * above, sums[1] + one.weight * below];
+        }
+        let [above, below] = [0, 1].map(|at: usize| visits.values().map(|sums| sums[at]).sum::<f64>());
+        if estimate.answers < ANSWERS_MIN || visits.len() < VISITS_MIN || below <= 0.0 {
+            return estimate;
+        }
+        let (ratio, count) = (above / below, visits.len() as f64);
+        let residuals: f64 = visits
+            .values()
+            .map(|sums| (sums[0] - ratio * sums[1]).powi(2))
+            .sum();
+        let error = (residuals * count / (count - 1.0)).sqrt() / below;
+        let margin = (t_quantile(count - 1.0) * error).hypot(UNSEEN_ERRORS * squares / (weights * weights));
+        let value = ratio.clamp(0.0, 1.0);
+        Estimate {
+            status: Status::Estimated,
+            value: Some(value),
+            low: Some((value - margin).max(0.0)),
+            high: Some((value + margin).min(1.0)),
+            coverage: Some(rounded(tally.coverage[subject as usize].min(1.0))),
+            ..estimate
+        }
+    }
+
+    /// The estimate of `offset + factor * self`, rounded.
+    fn scaled(self, offset: f64, factor: f64) -> Estimate {
+        let [value, one, other] =
+            [self.value, self.low, self.high].map(|end| end.map(|end| rounded(offset + factor * end)));
+        let (low, high) = if factor < 0.0 { (other, one) } else { (one, other) };
+        Estimate {
+            value,
+            low,
+            high,
+            ..self
+        }
+    }
+}
+
+impl View {
+    /// True if some of its figures have an [`Estimate`].
+    pub fn is_reviewed(self) -> bool {
+        matches!(self, View::Share | View::Availability | View::Accuracy)
+    }
+}
+
+impl Scan {
+    /// Adds the answers of one of [`Scan::periods`].
+    pub fn add_tally(&mut self, span: &Span, tally: Tally) {
+        let (period, plan) = (self.plan.period_of(span.first), &self.plan);
+        for one in tally
+            .answers
+            .iter()
+            .filter(|one| plan.view == View::Accuracy && !one.draw.is_unclear())
+        {
+            let Some(name) = one
+                .draw
+                .recognised
+                .as_ref()
+                .filter(|name| one.matches(name, &plan.filters))
+            else {
+                continue;
+            };
+            let mut codes = Codes::default();
+            for (code, by) in codes.iter_mut().zip(&plan.by) {
+                let dictionary = &mut self.dictionaries.0[*by as usize];
+                *code = dictionary.code(one.word(name, *by));
+                if *by == Dimension::Product {
+                    dictionary.names.insert(*code, name.product_name.clone());
+                }
+            }
+            let at = self.groups.start(Key {
+                period,
+                pass: Pass::All,
+                codes,
+            });
+            for (figure, is_right) in one.draw.hits().into_iter().enumerate() {
+                self.groups.add(at + figure, is_right, true);
+            }
+        }
+        self.tallies.insert(period, tally);
+    }
+
+    /// Adds what the review says.
+    pub(crate) fn reviewed(&self, mut answer: Answer) -> Answer {
+        let (plan, nothing) = (&self.plan, Tally::default());
+        for row in answer
+            .rows
+            .iter_mut()
+            .chain(&mut answer.changes)
+            .filter(|_| plan.view.is_reviewed())
+        {
+            let tally = self.tallies.get(&row.period).unwrap_or(&nothing);
+            let mut slice = plan.filters.clone();
+            slice.extend(plan.by.iter().map(|by| (*by, row.key[by.name()].clone())));
+            let accuracy = |at: usize| {
+                Estimate::new(tally, Subject::Facing, |one| {
+                    one.matches(one.draw.recognised.as_ref()?, &slice)
+                        .then(|| [f64::from(one.draw.hits()[at]), 1.0])
+                })
+            };
+            // The part of the found products that is really there.
+            let confirmed = Estimate::new(tally, Subject::Finding, |one| {
+                let is_there = one.draw.crops.is_empty() || one.draw.truth().is_some();
+                (one.draw.is_counted && one.matches(&one.draw.counted, &slice))
+                    .then_some([f64::from(is_there), 1.0])
+            });
+            for (name, figure) in &mut row.figures {
+                let plain = figure.count.unwrap_or(0) as f64 / figure.of as f64;
+                figure.review = Some(match name.as_str() {
+                    "share" => self.share(tally, &slice, plain).scaled(0.0, 1.0),
+                    "accuracy" => accuracy(0).scaled(0.0, 1.0),
+                    "brand_accuracy" => accuracy(1).scaled(0.0, 1.0),
+                    "availability" | "availability_at_least" => confirmed.scaled(0.0, plain),
+                    "out_of_stock" | "out_of_stock_at_most" => confirmed.scaled(1.0, plain - 1.0),
+                    _ => continue,
+                });
+            }
+        }
+        if plan.view == View::Accuracy {
+            answer.mistakes = Some(mistakes(
+                self.tallies.values().flat_map(|tally| &tally.answers),
+                &plan.filters,
+            ));
+        }
+        answer
+    }
+
+    /// The difference estimator: the plain share plus the mean error, over the part that belongs on these shelves.
+    fn share(&self, tally: &Tally, slice: &[(Dimension, String)], plain: f64) -> Estimate {
+        let (shelves, owner): (Vec<_>, Vec<_>) = slice.iter().cloned().partition(|(by, _)| by.is_of_shelf());
+        Estimate::new(tally, Subject::Facing, |one| {
+            let counts = |label: &Label| {
+                // The table of shares has no row for a product without a brand.
+                let has_row =
+                    self.level == Level::Products || label.product.is_empty() || !label.brand.is_empty();
+                let is_here = one.draw.is_counted && one.matches(label, &shelves);
+                [is_here && has_row && one.matches(label, &owner), is_here].map(f64::from)
+            };
+            let [part, whole] = counts(&one.draw.counted);
+            let [true_part, true_whole] = one.draw.truth().map_or([0.0; 2], counts);
+            (whole + true_whole > 0.0).then_some([plain * whole + true_part - part, true_whole])
+        })
+    }
+}
