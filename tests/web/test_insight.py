@@ -22,7 +22,7 @@ from harness import Cluster, until
 
 TODAY = datetime.datetime.now(datetime.UTC).date()
 FIRST = TODAY - datetime.timedelta(days=45)
-TABLES = ["visits", "products", "shares", "displays", "actions"]
+TABLES = ["visits", "products", "shares", "displays", "actions", "reviews"]
 STORES = [str(number) for number in range(101, 109)]
 # Its result is the photo itself, so a test writes what the detector has seen.
 ECHO = """

@@ -1,6 +1,6 @@
 // Shows a figure: its value, its denominator, its change, and the link to its visits.
 
-import { count, finePercent, format, percent } from "../common/format.js";
+import { count, counted, finePercent, format, percent } from "../common/format.js";
 import { html } from "../common/preact.js";
 import { encode, link } from "./address.js";
 import { FIGURES, SCENES, TASKS } from "./words.js";
@@ -8,6 +8,8 @@ import { FIGURES, SCENES, TASKS } from "./words.js";
 /** @import { Figure, Question, Row } from "./insight.js" */
 /** @typedef {{question: Question, row: Row, name: string}} Props `name` is that of the figure. */
 
+/** A lower coverage is shown. Chance moves it by a few points. */
+const COVERAGE_FULL = 0.9;
 const TWO_PLACES = new Intl.NumberFormat("en-US", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 
 /**
@@ -138,6 +140,21 @@ export function Change({ question, row, name }) {
 }
 
 /**
+ * What the review of a random sample says about a figure.
+ * @param {{figure?: Figure, label?: string}} props
+ */
+export function Reviewed({ figure, label = figure?.open ? "Corrected bound" : "Corrected" }) {
+  if (!figure?.review) return null;
+  const { status, answers, unclear, value, low, high, coverage = 1 } = figure.review;
+  if (status === "unchecked") return html`<small class="reviewed" title="Nobody has reviewed a sample of these packs">Unchecked</small>`;
+  const notes = [counted(answers, "answer"), unclear && `${count(unclear)} “cannot tell”`, coverage < COVERAGE_FULL && `covers about ${percent(coverage)} of the period`];
+  return html`<small class="reviewed">
+    <span>${value === undefined ? "Too few answers" : html`${label} <b>${finePercent(value)}</b> <span title="90% interval">(${finePercent(low)} to ${finePercent(high)})</span>`}</span>
+    <span>${notes.filter(Boolean).join(", ")}</span>
+  </small>`;
+}
+
+/**
  * A figure in large type.
  * @param {Props} props
  */
@@ -149,7 +166,8 @@ export function Headline(props) {
       <${Basis} ...${props} />
       ${figure?.target !== undefined && html`<small>target ${finePercent(figure.target)}</small>`}
       ${unchecked > 0 && html`<small>${count(unchecked)} not checked</small>`}
-    </p>`;
+    </p>
+    <${Reviewed} figure=${figure} />`;
 }
 
 /**

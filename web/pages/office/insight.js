@@ -7,9 +7,11 @@ import { encode } from "./address.js";
 /** @import { Period } from "./periods.js" */
 
 /** @typedef {{value: number, before: number, change: number, of: number, open: number, open_before: number}} Comparison */
-/** @typedef {{value: number, count?: number, of: number, open?: number, target?: number, same_stores?: Comparison}} Figure */
+/** @typedef {{value: number, count?: number, of: number, open?: number, target?: number, same_stores?: Comparison, review?: Estimate}} Figure */
+/** @typedef {{status: string, answers: number, unclear: number, value?: number, low?: number, high?: number, coverage?: number}} Estimate */
+/** @typedef {{product: string, name: string, missed: number, confused: number, claimed: number, help: string}} Mistake */
 /** @typedef {{period: string, key: Record<string, string>, names: Record<string, string>, figures: Record<string, Figure | undefined>}} Row */
-/** @typedef {{to: string, by: string[], figures: string[], invented: boolean, total: number, rows: Row[], changes: Row[]}} Answer */
+/** @typedef {{to: string, by: string[], figures: string[], invented: boolean, total: number, rows: Row[], changes: Row[], mistakes?: Mistake[]}} Answer */
 
 /**
  * @typedef {object} Question Which visits a figure is about.

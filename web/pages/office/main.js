@@ -11,6 +11,7 @@ import { ask } from "./insight.js";
 import { Overview } from "./overview.js";
 import { Packs } from "./packs.js";
 import { firstDay, isDay, periodName } from "./periods.js";
+import { Review } from "./review.js";
 import { Unvisited } from "./unvisited.js";
 import { View } from "./view.js";
 import { Visit, Visits } from "./visits.js";
@@ -24,6 +25,7 @@ import { COMMON, VIEWS } from "./words.js";
 const MENU = {
   overview: "What changed",
   ...Object.fromEntries(Object.entries(VIEWS).map(([name, { title }]) => [name, title])),
+  review: "Review",
   feed: "Team visits",
   unvisited: "Not visited",
   catalogue: "Catalogue",
@@ -31,7 +33,7 @@ const MENU = {
 };
 
 /** @type {Record<string, unknown>} The parts that show no view. */
-const PARTS = { feed: Feed, unvisited: Unvisited, catalogue: Catalogue, packs: Packs };
+const PARTS = { review: Review, feed: Feed, unvisited: Unvisited, catalogue: Catalogue, packs: Packs };
 
 /** @param {{session: Session}} props */
 function Office({ session }) {

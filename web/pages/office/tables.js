@@ -6,7 +6,7 @@ import { html, useState } from "../common/preact.js";
 import { Table } from "../common/table.js";
 import { ProblemNotice } from "../common/ui.js";
 import { link } from "./address.js";
-import { Bar, Basis, Change, Value, figureTitle, nameOf } from "./figures.js";
+import { Bar, Basis, Change, Reviewed, Value, figureTitle, nameOf } from "./figures.js";
 import { download } from "./insight.js";
 import { DIMENSIONS, FIGURES } from "./words.js";
 
@@ -49,7 +49,7 @@ export function figureColumn(question, name, title, hasBar) {
   const cell = (row) =>
     html`<div class="measure" data-figure=${name}>
       ${hasBar && !FIGURES[name].isPrice && html`<${Bar} figure=${row.figures[name]} />`}
-      <div><${Value} row=${row} name=${name} /><${Basis} question=${question} row=${row} name=${name} /></div>
+      <div><${Value} row=${row} name=${name} /><${Basis} question=${question} row=${row} name=${name} /><${Reviewed} figure=${row.figures[name]} /></div>
     </div>`;
   return { title, sort: name, isNumber: true, cell };
 }

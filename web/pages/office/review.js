@@ -1,0 +1,83 @@
+// The review of a period: how right recognition was, and the way to answer more draws.
+
+import { count } from "../common/format.js";
+import { html, useState } from "../common/preact.js";
+import { Table } from "../common/table.js";
+import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
+import { Draws } from "./draws.js";
+import { Reviewed } from "./figures.js";
+import { PeriodPicker } from "./filters.js";
+import { ask } from "./insight.js";
+import { firstDay, isDay, periodName } from "./periods.js";
+import { Download, Name, pageOf } from "./tables.js";
+import { DIMENSIONS } from "./words.js";
+
+/** @import { Ask, Column } from "../common/table.js" */
+/** @import { Values } from "./address.js" */
+/** @import { Answer, Question, Row } from "./insight.js" */
+
+const TITLES = Object.entries({ accuracy: "Right product", brand_accuracy: "Right brand" });
+/** @type {Record<string, string>} */
+const HELP = {
+  picture: "Add a picture",
+  "newer-picture": "Add a newer picture",
+  "another-side": "Add a picture of another side",
+  "look-alikes": "Add pictures of its look-alikes",
+};
+
+/** @param {{address: Values, canChange: boolean}} props */
+export function Review({ address, canChange }) {
+  const [isAsking, setAsking] = useState(false);
+  const period = address.period === "week" ? "week" : "month";
+  const newest = firstDay(period, new Date().toISOString());
+  const to = address.at && isDay(address.at) ? firstDay(period, address.at) : newest;
+  const question = { view: "accuracy", period, from: to, to, filters: {} };
+  if (isAsking) return html`<${Draws} key=${period + to} period=${period} day=${to} onDone=${() => setAsking(false)} />`;
+  return html`<header class="head">
+      <div><h1>Review</h1><p class="quiet">Check packs that are drawn at random. Your answers correct share and availability, and change no report.</p></div>
+      <${PeriodPicker} question=${question} newest=${newest} />
+    </header>
+    <div>${canChange ? html`<button class="primary" onClick=${() => setAsking(true)}>Review packs</button>` : html`<small>Only operators can review packs.</small>`}</div>
+    <${Accuracy} key=${period + to} question=${question} />`;
+}
+
+/** @param {{question: Question}} props */
+function Accuracy({ question }) {
+  const { value, problem } = useLoad(() => Promise.all([undefined, "category", "brand"].map((by) => ask(question, { by }))), []);
+  if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="20rem" />`;
+  const [{ rows, mistakes = [] }, ...groups] = value;
+  if (!rows.length) return html`<p class="card empty">Recognition is unchecked in ${periodName(question.period, question.to)}.</p>`;
+  return html`<div class="results accuracy">
+    <div class="tiles">
+      ${TITLES.map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0].figures[name]} label="" /></section>`)}
+    </div>
+    <div class="charts">${groups.map((answer) => html`<${Slices} question=${question} answer=${answer} />`)}</div>
+    ${mistakes.length > 0 && html`<h2 class="part">Most often mistaken</h2>`}
+    <ul class="feed">
+      ${mistakes.map(({ product, name, missed, confused, claimed, help }) => {
+        const kinds = Object.entries({ "Not named": missed, "Taken for another": confused, "Others taken for it": claimed });
+        return html`<li class="card tile">
+          <${Name} row=${{ key: { product }, names: { product: name } }} dimension="product" />
+          <small>${kinds.flatMap(([kind, times]) => (times ? `${kind}: ${count(times)}` : [])).join(" · ")}</small>
+          <p><span class="badge info">${HELP[help]}</span></p>
+        </li>`;
+      })}
+    </ul>
+    <p class="quiet method">
+      Accuracy is that of the recogniser's own names, before any correction. A brand has the packs that the recogniser gave to it. The range in
+      brackets holds the truth in 9 of 10 reviews. It needs 20 answers from 3 visits.
+    </p>
+  </div>`;
+}
+
+/** @param {{question: Question, answer: Answer}} props */
+function Slices({ question, answer: { rows, by: [by] } }) {
+  /** @type {Column<Row>[]} */
+  const columns = [{ title: DIMENSIONS[by], sort: by, cell: (row) => html`<${Name} row=${row} dimension=${by} />` }];
+  for (const [name, title] of TITLES) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} figure=${row.figures[name]} label="" />` });
+  return html`<section class="card"><div class="stack">
+    <div class="row spread"><h2>By ${by}</h2><${Download} question=${question} more=${{ by }} /></div>
+    <${Table} label="rows by ${by}" columns=${columns} limit=${12} hasSearch=${rows.length > 12}
+      load=${(/** @type {Ask} */ ask) => pageOf(rows, ask)} rowKey=${(/** @type {Row} */ row) => row.key[by]} />
+  </div></section>`;
+}
