@@ -3,6 +3,8 @@
 # Options go to httpx as they are, and JSON has any shape.
 # ruff: noqa: ANN401
 
+from __future__ import annotations
+
 import datetime
 import hashlib
 import os
@@ -58,7 +60,7 @@ class Client:
         response = request(self._http, self._patience, method, url, **options)
         return response.json() if response.content else None
 
-    def open_visit(self, store: str, *, id: str | None = None, date: datetime.date | None = None) -> "Visit":
+    def open_visit(self, store: str, *, id: str | None = None, date: datetime.date | None = None) -> Visit:
         """Opens a visit, today by default. With an `id` of your own, a program that is run again goes on with it."""
         visit = Visit(self, id or uuid.uuid4().hex)
         day = date or datetime.datetime.now().astimezone().date()
