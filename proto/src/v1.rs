@@ -10576,6 +10576,171 @@ pub struct NamePacksReply {
     #[prost(string, repeated, tag = "1")]
     pub learnt: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VisitPacksRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The visit's id.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VisitPacksReply {
+    /// By photo, row, and from left to right.
+    #[prost(message, repeated, tag = "1")]
+    pub packs: ::prost::alloc::vec::Vec<VisitPack>,
+    /// The newest first.
+    #[prost(message, repeated, tag = "2")]
+    pub corrections: ::prost::alloc::vec::Vec<Correction>,
+    /// The products that both lists name.
+    #[prost(message, repeated, tag = "3")]
+    pub products: ::prost::alloc::vec::Vec<CatalogueProduct>,
+}
+/// A pack on a photo. What is not known is empty.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VisitPack {
+    #[prost(message, optional, tag = "1")]
+    pub place: ::core::option::Option<PackBox>,
+    /// 0 is the top row of the photo.
+    #[prost(uint32, tag = "2")]
+    pub row: u32,
+    /// False if the pack counts on another photo.
+    #[prost(bool, tag = "3")]
+    pub counted: bool,
+    #[prost(string, tag = "4")]
+    pub sku: ::prost::alloc::string::String,
+    /// The brand in whose share it counts.
+    #[prost(string, tag = "5")]
+    pub brand: ::prost::alloc::string::String,
+    #[prost(bool, tag = "6")]
+    pub doubtful: bool,
+    /// Its SKU before the visit's corrections and answers.
+    #[prost(string, tag = "7")]
+    pub recognised: ::prost::alloc::string::String,
+    /// The SKUs of up to 6 products that it may be, the likeliest first.
+    #[prost(string, repeated, tag = "8")]
+    pub candidates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Packs of one photo with the same number look the same.
+    #[prost(uint32, optional, tag = "9")]
+    pub group: ::core::option::Option<u32>,
+    /// The id of the last correction that names it.
+    #[prost(string, tag = "10")]
+    pub correction: ::prost::alloc::string::String,
+}
+/// A `PackPlace` within a known visit.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackBox {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    #[prost(uint64, tag = "2")]
+    pub task: u64,
+    #[prost(int32, repeated, tag = "3")]
+    pub sides: ::prost::alloc::vec::Vec<i32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CorrectRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The visit's id.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    /// One of: product, not-in-catalogue, not-a-pack, not-here.
+    #[prost(string, tag = "3")]
+    pub label: ::prost::alloc::string::String,
+    /// Only with product and not-here.
+    #[prost(string, tag = "4")]
+    pub sku: ::prost::alloc::string::String,
+    /// 1 to 100 packs. None with not-here, which means all packs of the product.
+    #[prost(message, repeated, tag = "5")]
+    pub places: ::prost::alloc::vec::Vec<PackBox>,
+    /// True: the one place is a pack that recognition has missed.
+    #[prost(bool, tag = "6")]
+    pub add: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Correction {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub by: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub at_us: u64,
+    /// Empty: it teaches only its author's visits.
+    #[prost(string, tag = "5")]
+    pub approved_by: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub label: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub sku: ::prost::alloc::string::String,
+    #[prost(bool, tag = "8")]
+    pub added: bool,
+    /// How many packs it names, and up to 5 of them.
+    #[prost(uint32, tag = "9")]
+    pub packs: u32,
+    #[prost(message, repeated, tag = "10")]
+    pub samples: ::prost::alloc::vec::Vec<CorrectionSample>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CorrectionSample {
+    #[prost(message, optional, tag = "1")]
+    pub place: ::core::option::Option<PackBox>,
+    /// The photo's URI without its query, and its size in pixels.
+    #[prost(string, tag = "2")]
+    pub photo: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub width: u32,
+    #[prost(uint32, tag = "4")]
+    pub height: u32,
+    /// The SKU that recognition gave the pack; empty: none.
+    #[prost(string, tag = "5")]
+    pub recognised: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CorrectionRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The ids of the visit and of its correction.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoCorrectionReply {
+    /// False if the visit's results are deleted. Its report then stays, and only what was taught is taken back.
+    #[prost(bool, tag = "1")]
+    pub revised: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CorrectionsRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// Whose corrections to list; empty: list only the authors.
+    #[prost(string, tag = "2")]
+    pub author: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CorrectionsReply {
+    #[prost(message, repeated, tag = "1")]
+    pub authors: ::prost::alloc::vec::Vec<CorrectionAuthor>,
+    /// The author's last 200, the newest first, and the products that they name.
+    #[prost(message, repeated, tag = "2")]
+    pub corrections: ::prost::alloc::vec::Vec<Correction>,
+    #[prost(message, repeated, tag = "3")]
+    pub products: ::prost::alloc::vec::Vec<CatalogueProduct>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CorrectionAuthor {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub corrections: u32,
+    /// How many of them are not approved.
+    #[prost(uint32, tag = "3")]
+    pub waiting: u32,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum VisitState {
@@ -11086,6 +11251,122 @@ pub mod shelf_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "Answer"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists every pack of a visit with its name, and the visit's corrections. Refused if its results are deleted.
+        pub async fn visit_packs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VisitPacksRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VisitPacksReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/VisitPacks",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "VisitPacks"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Corrects packs, adds one, or denies that a product is there. Safe to repeat. Needs cluster version 13.
+        pub async fn correct(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CorrectRequest>,
+        ) -> std::result::Result<tonic::Response<super::Correction>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/rebound.v1.Shelf/Correct");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "Correct"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Takes back a correction and what it has taught. Only for its author and operators. Safe to repeat.
+        pub async fn undo_correction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CorrectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndoCorrectionReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/UndoCorrection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "UndoCorrection"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets a correction teach all visits, and not only its author's. Safe to repeat.
+        pub async fn approve_correction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CorrectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::Correction>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/ApproveCorrection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "ApproveCorrection"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists who has made corrections, and those of one author.
+        pub async fn corrections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CorrectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CorrectionsReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/Corrections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "Corrections"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the pictures that were learnt from answers, and the pictures that workers could not use.
         pub async fn pictures(
             &mut self,
@@ -11407,6 +11688,37 @@ pub mod shelf_server {
             &self,
             request: tonic::Request<super::AnswerRequest>,
         ) -> std::result::Result<tonic::Response<super::AnswerReply>, tonic::Status>;
+        /// Lists every pack of a visit with its name, and the visit's corrections. Refused if its results are deleted.
+        async fn visit_packs(
+            &self,
+            request: tonic::Request<super::VisitPacksRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitPacksReply>, tonic::Status>;
+        /// Corrects packs, adds one, or denies that a product is there. Safe to repeat. Needs cluster version 13.
+        async fn correct(
+            &self,
+            request: tonic::Request<super::CorrectRequest>,
+        ) -> std::result::Result<tonic::Response<super::Correction>, tonic::Status>;
+        /// Takes back a correction and what it has taught. Only for its author and operators. Safe to repeat.
+        async fn undo_correction(
+            &self,
+            request: tonic::Request<super::CorrectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndoCorrectionReply>,
+            tonic::Status,
+        >;
+        /// Lets a correction teach all visits, and not only its author's. Safe to repeat.
+        async fn approve_correction(
+            &self,
+            request: tonic::Request<super::CorrectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::Correction>, tonic::Status>;
+        /// Lists who has made corrections, and those of one author.
+        async fn corrections(
+            &self,
+            request: tonic::Request<super::CorrectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CorrectionsReply>,
+            tonic::Status,
+        >;
         /// Lists the pictures that were learnt from answers, and the pictures that workers could not use.
         async fn pictures(
             &self,
@@ -12261,6 +12573,221 @@ pub mod shelf_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AnswerSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/VisitPacks" => {
+                    #[allow(non_camel_case_types)]
+                    struct VisitPacksSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::VisitPacksRequest>
+                    for VisitPacksSvc<T> {
+                        type Response = super::VisitPacksReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VisitPacksRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::visit_packs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VisitPacksSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/Correct" => {
+                    #[allow(non_camel_case_types)]
+                    struct CorrectSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::CorrectRequest>
+                    for CorrectSvc<T> {
+                        type Response = super::Correction;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CorrectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::correct(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CorrectSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/UndoCorrection" => {
+                    #[allow(non_camel_case_types)]
+                    struct UndoCorrectionSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::CorrectionRequest>
+                    for UndoCorrectionSvc<T> {
+                        type Response = super::UndoCorrectionReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CorrectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::undo_correction(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UndoCorrectionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/ApproveCorrection" => {
+                    #[allow(non_camel_case_types)]
+                    struct ApproveCorrectionSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::CorrectionRequest>
+                    for ApproveCorrectionSvc<T> {
+                        type Response = super::Correction;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CorrectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::approve_correction(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ApproveCorrectionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/Corrections" => {
+                    #[allow(non_camel_case_types)]
+                    struct CorrectionsSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::CorrectionsRequest>
+                    for CorrectionsSvc<T> {
+                        type Response = super::CorrectionsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CorrectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::corrections(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CorrectionsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14700,7 +15227,7 @@ pub mod copies_server {
 pub struct InsightViewRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// distribution, availability, share, prices, execution, gaps or repeated.
+    /// distribution, availability, share, prices, execution, gaps, repeated or accuracy.
     #[prost(string, tag = "2")]
     pub view: ::prost::alloc::string::String,
     /// A JSON object with the parameters that docs/shelves/INSIGHT.md lists; empty: none.
@@ -14740,6 +15267,9 @@ pub struct InsightDay {
     pub bytes: u64,
     #[prost(bool, tag = "4")]
     pub invented: bool,
+    /// The digest of what was drawn for the review; empty: nothing.
+    #[prost(string, tag = "5")]
+    pub sample: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RebuildInsightRequest {
@@ -14793,6 +15323,44 @@ pub struct UnvisitedReply {
     #[prost(uint32, tag = "3")]
     pub of: u32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NextDrawsRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// week or month; empty: month.
+    #[prost(string, tag = "2")]
+    pub period: ::prost::alloc::string::String,
+    /// A day of the period, such as 2026-12-28; empty: today.
+    #[prost(string, tag = "3")]
+    pub day: ::prost::alloc::string::String,
+    /// Draws from the period's newest visits first.
+    #[prost(bool, tag = "4")]
+    pub draw: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NextDrawsReply {
+    /// ReviewQueue of the HTTP API.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub json: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AnswerDrawRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// product, brand, not-in-catalogue, not-a-pack, absent or cannot-tell. Without one, the answer is taken back.
+    #[prost(string, optional, tag = "3")]
+    pub verdict: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only with the verdict product.
+    #[prost(string, tag = "4")]
+    pub sku: ::prost::alloc::string::String,
+    /// Only with the verdict brand.
+    #[prost(string, tag = "5")]
+    pub brand: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AnswerDrawReply {}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod insight_client {
@@ -15001,6 +15569,53 @@ pub mod insight_client {
                 .insert(GrpcMethod::new("rebound.v1.Insight", "Unvisited"));
             self.inner.unary(req, path, codec).await
         }
+        /// Gives the next random draws of a period that have no answer.
+        pub async fn next_draws(
+            &mut self,
+            request: impl tonic::IntoRequest<super::NextDrawsRequest>,
+        ) -> std::result::Result<tonic::Response<super::NextDrawsReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Insight/NextDraws",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Insight", "NextDraws"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Records a reviewer's answer, or takes it back. Safe to repeat.
+        pub async fn answer_draw(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AnswerDrawRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AnswerDrawReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Insight/AnswerDraw",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Insight", "AnswerDraw"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -15054,6 +15669,16 @@ pub mod insight_server {
             &self,
             request: tonic::Request<super::UnvisitedRequest>,
         ) -> std::result::Result<tonic::Response<super::UnvisitedReply>, tonic::Status>;
+        /// Gives the next random draws of a period that have no answer.
+        async fn next_draws(
+            &self,
+            request: tonic::Request<super::NextDrawsRequest>,
+        ) -> std::result::Result<tonic::Response<super::NextDrawsReply>, tonic::Status>;
+        /// Records a reviewer's answer, or takes it back. Safe to repeat.
+        async fn answer_draw(
+            &self,
+            request: tonic::Request<super::AnswerDrawRequest>,
+        ) -> std::result::Result<tonic::Response<super::AnswerDrawReply>, tonic::Status>;
     }
     /// Head office's views of all finished visits of the caller's environment. Only the leader answers.
     #[derive(Debug)]
@@ -15340,6 +15965,94 @@ pub mod insight_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnvisitedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Insight/NextDraws" => {
+                    #[allow(non_camel_case_types)]
+                    struct NextDrawsSvc<T: Insight>(pub Arc<T>);
+                    impl<T: Insight> tonic::server::UnaryService<super::NextDrawsRequest>
+                    for NextDrawsSvc<T> {
+                        type Response = super::NextDrawsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::NextDrawsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Insight>::next_draws(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NextDrawsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Insight/AnswerDraw" => {
+                    #[allow(non_camel_case_types)]
+                    struct AnswerDrawSvc<T: Insight>(pub Arc<T>);
+                    impl<
+                        T: Insight,
+                    > tonic::server::UnaryService<super::AnswerDrawRequest>
+                    for AnswerDrawSvc<T> {
+                        type Response = super::AnswerDrawReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AnswerDrawRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Insight>::answer_draw(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AnswerDrawSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8,6 +8,7 @@ pub mod access;
 pub mod audit;
 mod clean;
 pub mod cluster;
+pub mod corrections;
 pub mod costs;
 pub mod daily;
 pub mod decisions;

@@ -17,6 +17,7 @@ mod deliveries;
 mod duties;
 mod facts;
 mod galleries;
+mod lessons;
 mod pack_groups;
 mod pictures;
 mod reports;

@@ -30,6 +30,8 @@ fn each_role_has_its_calls() {
     let reading_visits = [
         "Shelf/Catalogues",
         "Shelf/ReadCatalogue",
+        "Shelf/Products",
+        "Shelf/VisitPacks",
         "Shelf/Stores",
         "Shelf/Visits",
     ];
@@ -37,6 +39,8 @@ fn each_role_has_its_calls() {
         "Shelf/AddPhotos",
         "Shelf/Answer",
         "Shelf/CloseVisit",
+        "Shelf/Correct",
+        "Shelf/UndoCorrection",
         "Shelf/OpenVisit",
         "Uploads/Add",
         "Uploads/Check",
@@ -50,7 +54,7 @@ fn each_role_has_its_calls() {
         "Insight/View",
         "Insight/Unvisited",
         "Shelf/Pictures",
-        "Shelf/Products",
+        "Shelf/Corrections",
         "Shelf/ReportFeed",
         "Shelf/UnknownPacks",
         "Shelf/PackGroups",
@@ -59,11 +63,14 @@ fn each_role_has_its_calls() {
     ];
     let submitters = ["Files/Put"];
     let operators = [
+        "Shelf/ApproveCorrection",
         "Shelf/MoveVisit",
         "Shelf/DeleteVisit",
         "Shelf/NamePack",
         "Shelf/NamePacks",
         "Shelf/PrepareImport",
+        "Insight/AnswerDraw",
+        "Insight/NextDraws",
         "Insight/Rebuild",
         "Shelf/RemovePictures",
         "Shelf/SetWebhook",

@@ -238,11 +238,10 @@ async fn delete(
     request: v1::DeleteUploadsRequest,
 ) -> Result<v1::Nothing, ApiError> {
     let timeout_us = request.timeout_us;
-    let visit = service
+    let view = service
         .visit(call, timeout_us, VisitRef::Id(request.visit))
-        .await?
-        .row
-        .id;
+        .await?;
+    let (visit, date) = (view.row.id, view.row.record.date);
     if let Some(id) = &request.photo {
         check_id(id)?;
     }
@@ -257,11 +256,17 @@ async fn delete(
         .filter_map(|one| one.sent.file)
         .map(|file| Name::of_upload(call.environment(), file));
     let names = names.collect::<Result<Vec<_>, _>>()?;
-    let photo = request.photo;
-    service
-        .write(call, timeout_us, UploadCommand::Delete { visit, photo })
-        .await?;
+    let (facts, photo) = (&service.facts, request.photo.as_deref());
+    // Crops go first, in case this leader dies. The second call finds newer ones, and reports errors.
+    let _ = facts.forget_crops(call.environment(), date, &visit, photo).await;
+    let command = UploadCommand::Delete {
+        visit: visit.clone(),
+        photo: request.photo.clone(),
+    };
+    service.write(call, timeout_us, command).await?;
     service.files.discard(names).await;
+    let forgotten = facts.forget_crops(call.environment(), date, &visit, photo).await;
+    forgotten.map_err(ApiError::after_write)?;
     Ok(v1::Nothing {})
 }
 

@@ -5,6 +5,7 @@ import { html, useEffect } from "../common/preact.js";
 import { Loading, ProblemNotice, useHash, useLoad } from "../common/ui.js";
 import { encode, only } from "./address.js";
 import { Catalogue } from "./catalogue.js";
+import { Corrections } from "./corrections.js";
 import { Feed } from "./feed.js";
 import { Filters, PeriodPicker } from "./filters.js";
 import { ask } from "./insight.js";
@@ -29,11 +30,12 @@ const MENU = {
   feed: "Team visits",
   unvisited: "Not visited",
   catalogue: "Catalogue",
+  corrections: "Corrections",
   packs: "Unknown packs",
 };
 
 /** @type {Record<string, unknown>} The parts that show no view. */
-const PARTS = { review: Review, feed: Feed, unvisited: Unvisited, catalogue: Catalogue, packs: Packs };
+const PARTS = { review: Review, feed: Feed, unvisited: Unvisited, catalogue: Catalogue, corrections: Corrections, packs: Packs };
 
 /** @param {{session: Session}} props */
 function Office({ session }) {
@@ -61,7 +63,7 @@ function Office({ session }) {
     <main class="desk">
       <${PARTS[view] ?? Figures} view=${view} address=${address} canChange=${canChange} />
       ${address.visits && html`<${Visits} encoded=${address.visits} />`}
-      ${address.visit && html`<${Visit} key=${address.visit} id=${address.visit} />`}
+      ${address.visit && html`<${Visit} key=${address.visit} id=${address.visit} canChange=${canChange} />`}
     </main>
   </div>`;
 }

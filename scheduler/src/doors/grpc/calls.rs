@@ -97,6 +97,11 @@ pass_on! {
     unknown_packs(UnknownPacksRequest) -> UnknownPacksReply;
     name_pack(NamePackRequest) -> NamePackReply;
     pack_groups(PackGroupsRequest) -> PackGroupsReply;
+    visit_packs(VisitPacksRequest) -> VisitPacksReply;
+    correct(CorrectRequest) -> Correction;
+    undo_correction(CorrectionRequest) -> UndoCorrectionReply;
+    approve_correction(CorrectionRequest) -> Correction;
+    corrections(CorrectionsRequest) -> CorrectionsReply;
     name_packs(NamePacksRequest) -> NamePacksReply;
 }
 
@@ -185,6 +190,8 @@ pass_on! {
     view(InsightViewRequest) -> InsightViewReply;
     days(InsightDaysRequest) -> InsightDaysReply;
     unvisited(UnvisitedRequest) -> UnvisitedReply;
+    next_draws(NextDrawsRequest) -> NextDrawsReply;
+    answer_draw(AnswerDrawRequest) -> AnswerDrawReply;
     rebuild(RebuildInsightRequest) -> RebuildInsightReply;
     invent(InventVisitsRequest) -> InventVisitsReply;
 }
