@@ -270,6 +270,10 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         ctx.out
             .note("Open products may be missing too. `rebound insight availability --by store` counts them.");
     }
+    if matches!(answer.view, View::Distribution | View::Execution) {
+        ctx.out
+            .note("These figures are unchecked: the review corrects only share and availability.");
+    }
     if answer.view == View::Accuracy && answer.total == 0 {
         ctx.out
             .note("Recognition is unchecked. Answer some packs under Review on head office's page.");

@@ -92,7 +92,7 @@ pub struct Figure {
     /// Only in the newest period.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub same_stores: Option<Comparison>,
-    /// For share, availability and accuracy: the figure after the review of a random sample.
+    /// For figures that rest on the names of packs: the figure after the review of a random sample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub review: Option<Estimate>,
 }

@@ -123,7 +123,11 @@ impl View {
                 ("wrong", Ratio),
                 ("score_at_least", Mean),
             ],
-            View::Accuracy => &[("accuracy", Ratio), ("brand_accuracy", Ratio)],
+            View::Accuracy => &[
+                ("accuracy", Ratio),
+                ("brand_accuracy", Ratio),
+                ("brand_recall", Ratio),
+            ],
             View::Gaps | View::Repeated => &[("out_of_stock", Ratio)],
         }
     }

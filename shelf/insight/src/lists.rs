@@ -36,7 +36,7 @@ pub struct DayFiles {
     pub invented: Vec<Stored>,
     /// True if the files were merged after the day's last change.
     pub merged: bool,
-    /// True if the bucket has the day as it is now.
+    /// True if the bucket has the day's facts as they are now.
     pub copied: bool,
     /// One day of a week or month lists its sums. Earlier versions ignore this field, and drop it when they write.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -72,6 +72,8 @@ pub struct StoredSample {
     pub has_crops: bool,
     /// True if some are not cut out, or have expired.
     pub has_uncut: bool,
+    /// True if the bucket has it as it is now.
+    pub copied: bool,
 }
 
 impl DayFiles {

@@ -18,7 +18,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 
-pub use batch::{Batch, Frame};
+pub use batch::{Batch, Frame, restore_names};
 pub use census::{Census, Tally};
 pub use estimate::{Estimate, Status};
 pub use mistakes::{Help, Mistake};

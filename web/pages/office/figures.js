@@ -146,7 +146,7 @@ export function Change({ question, row, name }) {
 export function Reviewed({ figure, label = figure?.open ? "Corrected bound" : "Corrected" }) {
   if (!figure?.review) return null;
   const { status, answers, unclear, value, low, high, coverage = 1 } = figure.review;
-  if (status === "unchecked") return html`<small class="reviewed" title="Nobody has reviewed a sample of these packs">Unchecked</small>`;
+  if (status === "unchecked") return html`<small class="reviewed" title="No review has corrected this figure for mistakes of recognition">Unchecked</small>`;
   const notes = [counted(answers, "answer"), unclear && `${count(unclear)} “cannot tell”`, coverage < COVERAGE_FULL && `covers about ${percent(coverage)} of the period`];
   return html`<small class="reviewed">
     <span>${value === undefined ? "Too few answers" : html`${label} <b>${finePercent(value)}</b> <span title="90% interval">(${finePercent(low)} to ${finePercent(high)})</span>`}</span>

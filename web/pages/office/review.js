@@ -16,7 +16,7 @@ import { DIMENSIONS } from "./words.js";
 /** @import { Values } from "./address.js" */
 /** @import { Answer, Question, Row } from "./insight.js" */
 
-const TITLES = Object.entries({ accuracy: "Right product", brand_accuracy: "Right brand" });
+const TITLES = Object.entries({ accuracy: "Right product", brand_accuracy: "Right brand", brand_recall: "Brand found" });
 /** @type {Record<string, string>} */
 const HELP = {
   picture: "Add a picture",
@@ -64,8 +64,9 @@ function Accuracy({ question }) {
       })}
     </ul>
     <p class="quiet method">
-      Accuracy is that of the recogniser's own names, before any correction. A brand has the packs that the recogniser gave to it. The range in
-      brackets holds the truth in 9 of 10 reviews. It needs 20 answers from 3 visits.
+      Accuracy is that of the recogniser's own names, before any correction. “Right” is about the packs that it gave to a brand, “found” about
+      those that really are the brand's. The range in brackets holds the truth in 9 of 10 reviews. It needs 20 answers from 3 visits, and answers
+      for half of the period.
     </p>
   </div>`;
 }

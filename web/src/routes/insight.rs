@@ -94,7 +94,7 @@ struct ReviewPeriod {
     draw: Option<bool>,
 }
 
-/// Gives the next 20 random draws that have no answer.
+/// Gives the next random draws that have no answer, at most 100.
 #[utoipa::path(post, path = "/v1/review/draws", tag = "insight", request_body = ReviewPeriod,
     responses((status = 200, description = "Draws, in the order in which to answer them.", body = Queue)))]
 async fn next_draws(caller: Caller, Json(asked): Json<ReviewPeriod>) -> Result<Response, Problem> {

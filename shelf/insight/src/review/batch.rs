@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::civil::Date;
 use rebound_shelf::catalogue::Catalogue;
-use rebound_shelf::report::{ListedPack, Presence, Report};
+use rebound_shelf::report::{ListedPack, PackName, Presence, Report};
+use rebound_shelf::shelf::Facing;
 use rebound_shelf::visit::SceneKind;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -178,4 +179,43 @@ impl Batch {
             .filter_map(draw)
             .collect()
     }
+}
+
+/// Gives the packs of a `computed` report the names that the `stored` one has, and so the facts. They differ after a
+/// lesson was undone or approved, and until a correction is stored.
+pub fn restore_names(packs: &mut Vec<ListedPack>, computed: &Report, stored: &Report) {
+    packs.retain_mut(|pack| {
+        let Some(((_, now), (photo, then))) = find(computed, pack).zip(find(stored, pack)) else {
+            return false;
+        };
+        pack.photo = photo;
+        // A stored report lacks the likeliest brand of a pack without a name, so equal packs stay as they are.
+        if (&now.sku, &now.brand) != (&then.sku, &then.brand) {
+            let listing = stored
+                .assortment
+                .iter()
+                .find(|one| then.sku.as_ref() == Some(&one.sku));
+            pack.name = PackName {
+                sku: then.sku.clone(),
+                brand: then
+                    .brand
+                    .clone()
+                    .or_else(|| listing.map(|one| one.brand.clone())),
+                confidence: then.confidence,
+            };
+            pack.in_shares |= pack.is_counted && pack.name.brand.is_some();
+        }
+        true
+    });
+}
+
+/// The index of a pack's photo in a report, and its facing there.
+fn find<'a>(report: &'a Report, pack: &ListedPack) -> Option<(u32, &'a Facing)> {
+    let place = pack.place;
+    let at = report
+        .shelves
+        .iter()
+        .position(|one| (one.job, one.task) == (place.job, place.task))?;
+    let facings = &report.shelves[at].shelf.as_ref()?.facings;
+    Some((at as u32, facings.iter().find(|one| one.area == place.area)?))
 }

@@ -149,8 +149,26 @@ impl Weighted {
 #[derive(Default, Serialize, Deserialize)]
 pub struct Tally {
     pub(super) answers: Vec<Weighted>,
-    /// By subject, the part of the period that clear answers stand for.
+    /// All drawn findings, also the lost ones and those without an answer.
+    findings: Vec<Weighted>,
+    /// By subject, the part of the period that clear answers stand for. Findings without a pack are left out.
     pub(super) coverage: [f64; 2],
+}
+
+impl Tally {
+    /// The part of a slice's findings that has packs to review.
+    pub(super) fn with_packs(&self, slice: &[(Dimension, String)]) -> f64 {
+        let (mut part, mut all) = (0.0, 0.0);
+        for one in self
+            .findings
+            .iter()
+            .filter(|one| one.matches(&one.draw.counted, slice))
+        {
+            part += one.weight * f64::from(!one.draw.crops.is_empty());
+            all += one.weight;
+        }
+        if all > 0.0 { part / all } else { 1.0 }
+    }
 }
 
 /// Reads the days of one period. As in the views, a store counts by its latest visit.
@@ -174,11 +192,7 @@ impl Census {
             draws,
         } = self;
         let (mut drawn, first) = (HashMap::<&str, Vec<(u32, &Draw)>>::new(), draws.len());
-        for draw in sample
-            .draws
-            .iter()
-            .filter(|draw| !draw.is_lost || draw.is_answered())
-        {
+        for draw in &sample.draws {
             let mark = match draw.subject {
                 Subject::Facing => section_mark(
                     words.0[Category as usize].code(&draw.counted.category),
@@ -224,38 +238,51 @@ impl Census {
         Ok(())
     }
 
-    /// For each batch and subject: the draws that need an answer, in their order, and those without a pack.
-    pub(super) fn strata(&self) -> Vec<(Vec<&Weighted>, Vec<&Weighted>)> {
+    /// For each batch and subject: the draws that take an answer, in their order. Then their weight, by subject.
+    pub(super) fn strata(&self) -> (Vec<Vec<&Weighted>>, [f64; 2]) {
+        let (mut asked, mut sizes) = (Vec::<&Weighted>::new(), [0.0; 2]);
+        for one in &self.draws {
+            if one.draw.is_answered() || !(one.draw.is_lost || one.draw.crops.is_empty()) {
+                sizes[one.draw.subject as usize] += one.weight;
+                asked.push(one);
+            }
+        }
         let key = |one: &Weighted| (one.draw.id.day, one.draw.id.batch, one.draw.subject);
-        let strata = self.draws.chunk_by(|one, next| key(one) == key(next));
-        strata
-            .map(|all| all.iter().partition(|one| !one.draw.crops.is_empty()))
-            .collect()
+        let strata = asked.chunk_by(|one, next| key(one) == key(next));
+        (strata.map(Vec::from).collect(), sizes)
     }
 
     /// Weighs the answers. Those behind a draw without an answer do not count yet: somebody has chosen them.
     pub fn tally(&self) -> Tally {
-        let mut tally = Tally::default();
-        for (asked, trusted) in self.strata() {
-            let answered = asked.iter().take_while(|one| one.draw.is_answered()).count();
+        let is_finding = |one: &&Weighted| one.draw.subject == Subject::Finding && one.draw.is_counted;
+        let mut tally = Tally {
+            findings: self.draws.iter().filter(is_finding).cloned().collect(),
+            ..Tally::default()
+        };
+        let in_turn = |asked: &[&Weighted]| asked.iter().take_while(|one| one.draw.is_answered()).count();
+        let ((strata, sizes), mut answers) = (self.strata(), [0.0f64; 2]);
+        for asked in &strata {
+            answers[asked[0].draw.subject as usize] += in_turn(asked) as f64;
+        }
+        let with_packs = [1.0, tally.with_packs(&[])];
+        for asked in &strata {
+            let (answered, at) = (in_turn(asked), asked[0].draw.subject as usize);
+            // The queue reaches a small batch only by chance. Its one answer also stands for those that got none.
+            let least = if answered == 1 {
+                sizes[at] / answers[at]
+            } else {
+                0.0
+            };
             for &one in &asked[..answered] {
-                let weight = one.weight * asked.len() as f64 / answered as f64;
+                let weight = f64::max(least, one.weight * asked.len() as f64 / answered as f64);
+                if one.draw.is_counted && !one.draw.is_unclear() {
+                    tally.coverage[at] += weight / (self.sizes[at] as f64 * with_packs[at]);
+                }
                 tally.answers.push(Weighted {
                     weight,
                     ..one.clone()
                 });
             }
-            if answered > 0 {
-                tally.answers.extend(trusted.into_iter().cloned());
-            }
-        }
-        for one in tally
-            .answers
-            .iter()
-            .filter(|one| one.draw.is_counted && !one.draw.is_unclear())
-        {
-            let at = one.draw.subject as usize;
-            tally.coverage[at] += one.weight / self.sizes[at] as f64;
         }
         tally
     }

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use super::census::{Tally, Weighted};
 use super::mistakes::mistakes;
-use super::sample::{Label, Subject};
+use super::sample::{Draw, Label, Subject};
 use crate::answer::rounded;
 use crate::counted::Pass;
 use crate::groups::{Codes, Key};
@@ -17,6 +17,8 @@ use crate::{Answer, Scan, Span};
 /// Fewest clear answers that give an estimate, and fewest visits that they must be from.
 const ANSWERS_MIN: u64 = 20;
 const VISITS_MIN: usize = 3;
+/// The least part of the period that they must stand for.
+const COVERAGE_MIN: f64 = 0.5;
 /// A sample without an error may have missed this many, with a chance of 5 %: the rule of three.
 const UNSEEN_ERRORS: f64 = 3.0;
 
@@ -25,10 +27,10 @@ const UNSEEN_ERRORS: f64 = 3.0;
 #[serde(rename_all = "kebab-case")]
 #[schema(as = ReviewStatus)]
 pub enum Status {
-    /// No answer is about it.
+    /// No answer is about it, or the review cannot correct it.
     #[default]
     Unchecked,
-    /// It has fewer than 20 clear answers, or they are from fewer than 3 visits.
+    /// It has fewer than 20 clear answers, they are from fewer than 3 visits, or `coverage` is below 0.5.
     TooFewAnswers,
     /// It has a value and an interval.
     Estimated,
@@ -81,21 +83,25 @@ impl Estimate {
         let (mut weights, mut squares) = (0.0, 0.0);
         for one in tally.answers.iter().filter(|one| one.draw.subject == subject) {
             let Some([above, below]) = term(one) else { continue };
-            if one.draw.is_answered() {
-                estimate.status = Status::TooFewAnswers;
-                if one.draw.is_unclear() {
-                    estimate.unclear += 1;
-                    continue;
-                }
-                estimate.answers += 1;
-                weights += one.weight;
-                squares += one.weight * one.weight;
+            estimate.status = Status::TooFewAnswers;
+            if one.draw.is_unclear() {
+                estimate.unclear += 1;
+                continue;
             }
+            estimate.answers += 1;
+            weights += one.weight;
+            squares += one.weight * one.weight;
             let sums = visits.entry((one.draw.id.day, &one.draw.visit)).or_default();
             *sums = [sums[0] + one.weight * above, sums[1] + one.weight * below];
         }
         let [above, below] = [0, 1].map(|at: usize| visits.values().map(|sums| sums[at]).sum::<f64>());
-        if estimate.answers < ANSWERS_MIN || visits.len() < VISITS_MIN || below <= 0.0 {
+        let coverage = rounded(tally.coverage[subject as usize].min(1.0));
+        estimate.coverage = (estimate.status != Status::Unchecked).then_some(coverage);
+        if estimate.answers < ANSWERS_MIN
+            || visits.len() < VISITS_MIN
+            || coverage < COVERAGE_MIN
+            || below <= 0.0
+        {
             return estimate;
         }
         let (ratio, count) = (above / below, visits.len() as f64);
@@ -111,7 +117,6 @@ impl Estimate {
             value: Some(value),
             low: Some((value - margin).max(0.0)),
             high: Some((value + margin).min(1.0)),
-            coverage: Some(rounded(tally.coverage[subject as usize].min(1.0))),
             ..estimate
         }
     }
@@ -130,8 +135,14 @@ impl Estimate {
     }
 }
 
+/// For each figure of [`View::Accuracy`]: the label under which a facing counts, and whether the recogniser was right.
+fn scores(draw: &Draw) -> [(Option<&Label>, bool); 3] {
+    let (name, [product, brand]) = (draw.recognised.as_ref(), draw.hits());
+    [(name, product), (name, brand), (draw.truth(), brand)]
+}
+
 impl View {
-    /// True if some of its figures have an [`Estimate`].
+    /// True if answers can correct some of its figures.
     pub fn is_reviewed(self) -> bool {
         matches!(self, View::Share | View::Availability | View::Accuracy)
     }
@@ -141,33 +152,30 @@ impl Scan {
     /// Adds the answers of one of [`Scan::periods`].
     pub fn add_tally(&mut self, span: &Span, tally: Tally) {
         let (period, plan) = (self.plan.period_of(span.first), &self.plan);
+        let counts = |one: &&Weighted| one.draw.subject == Subject::Facing && !one.draw.is_unclear();
         for one in tally
             .answers
             .iter()
-            .filter(|one| plan.view == View::Accuracy && !one.draw.is_unclear())
+            .filter(|_| plan.view == View::Accuracy)
+            .filter(counts)
         {
-            let Some(name) = one
-                .draw
-                .recognised
-                .as_ref()
-                .filter(|name| one.matches(name, &plan.filters))
-            else {
-                continue;
-            };
-            let mut codes = Codes::default();
-            for (code, by) in codes.iter_mut().zip(&plan.by) {
-                let dictionary = &mut self.dictionaries.0[*by as usize];
-                *code = dictionary.code(one.word(name, *by));
-                if *by == Dimension::Product {
-                    dictionary.names.insert(*code, name.product_name.clone());
+            for (figure, (name, is_right)) in scores(&one.draw).into_iter().enumerate() {
+                let Some(name) = name.filter(|name| one.matches(name, &plan.filters)) else {
+                    continue;
+                };
+                let mut codes = Codes::default();
+                for (code, by) in codes.iter_mut().zip(&plan.by) {
+                    let dictionary = &mut self.dictionaries.0[*by as usize];
+                    *code = dictionary.code(one.word(name, *by));
+                    if *by == Dimension::Product {
+                        dictionary.names.insert(*code, name.product_name.clone());
+                    }
                 }
-            }
-            let at = self.groups.start(Key {
-                period,
-                pass: Pass::All,
-                codes,
-            });
-            for (figure, is_right) in one.draw.hits().into_iter().enumerate() {
+                let at = self.groups.start(Key {
+                    period,
+                    pass: Pass::All,
+                    codes,
+                });
                 self.groups.add(at + figure, is_right, true);
             }
         }
@@ -181,31 +189,45 @@ impl Scan {
             .rows
             .iter_mut()
             .chain(&mut answer.changes)
-            .filter(|_| plan.view.is_reviewed())
+            .filter(|_| !matches!(plan.view, View::Prices | View::Gaps | View::Repeated))
         {
             let tally = self.tallies.get(&row.period).unwrap_or(&nothing);
             let mut slice = plan.filters.clone();
             slice.extend(plan.by.iter().map(|by| (*by, row.key[by.name()].clone())));
             let accuracy = |at: usize| {
                 Estimate::new(tally, Subject::Facing, |one| {
-                    one.matches(one.draw.recognised.as_ref()?, &slice)
-                        .then(|| [f64::from(one.draw.hits()[at]), 1.0])
+                    let (name, is_right) = scores(&one.draw)[at];
+                    one.matches(name?, &slice).then_some([f64::from(is_right), 1.0])
                 })
             };
-            // The part of the found products that is really there.
+            // The part of the findings with packs that is really there. The others count as right.
             let confirmed = Estimate::new(tally, Subject::Finding, |one| {
-                let is_there = one.draw.crops.is_empty() || one.draw.truth().is_some();
+                let is_there = one.draw.truth().is_some();
                 (one.draw.is_counted && one.matches(&one.draw.counted, &slice))
                     .then_some([f64::from(is_there), 1.0])
             });
+            let with_packs = confirmed.value.map_or(1.0, |_| tally.with_packs(&slice));
+            let found = |name: &str| row.figures.get(name).and_then(|figure| figure.count);
+            // The plain availability still counts a finding that a later visit has left open. Its draws are put aside.
+            let has_older = found("availability") != found("availability_at_least");
             for (name, figure) in &mut row.figures {
                 let plain = figure.count.unwrap_or(0) as f64 / figure.of as f64;
                 figure.review = Some(match name.as_str() {
                     "share" => self.share(tally, &slice, plain).scaled(0.0, 1.0),
                     "accuracy" => accuracy(0).scaled(0.0, 1.0),
                     "brand_accuracy" => accuracy(1).scaled(0.0, 1.0),
-                    "availability" | "availability_at_least" => confirmed.scaled(0.0, plain),
-                    "out_of_stock" | "out_of_stock_at_most" => confirmed.scaled(1.0, plain - 1.0),
+                    "brand_recall" => accuracy(2).scaled(0.0, 1.0),
+                    "availability" | "out_of_stock" if has_older => Estimate::default(),
+                    "availability" | "availability_at_least" => {
+                        confirmed.scaled(plain * (1.0 - with_packs), plain * with_packs)
+                    }
+                    "out_of_stock" | "out_of_stock_at_most" => {
+                        let at_stake = (1.0 - plain) * with_packs;
+                        confirmed.scaled(plain + at_stake, -at_stake)
+                    }
+                    // These rest on the same names, but nothing corrects them.
+                    "targets_met" | "planogram" | "score" | "score_at_least" => Estimate::default(),
+                    _ if plan.view == View::Distribution => Estimate::default(),
                     _ => continue,
                 });
             }

@@ -14,11 +14,8 @@ const PACE: [f64; 2] = [3.0, 1.0];
 impl Census {
     /// The draws without an answer. In this order, each batch has its due part of any number of answers.
     pub fn open(&self) -> Vec<DrawId> {
-        let (strata, mut sizes, mut open) = (self.strata(), [0.0; 2], Vec::<(f64, DrawId)>::new());
-        for one in strata.iter().flat_map(|(asked, _)| asked) {
-            sizes[one.draw.subject as usize] += one.weight;
-        }
-        for (asked, _) in strata.iter().filter(|(asked, _)| !asked.is_empty()) {
+        let ((strata, sizes), mut open) = (self.strata(), Vec::<(f64, DrawId)>::new());
+        for asked in &strata {
             let (first, at) = (asked[0], asked[0].draw.subject as usize);
             let step = sizes[at] / (first.weight * asked.len() as f64) / PACE[at];
             // Batches of the same size take turns in a random order.

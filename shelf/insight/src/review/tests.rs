@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::civil::{Date, date};
 use rebound_shelf::catalogue::{Catalogue, Product};
 use rebound_shelf::correction::Place;
-use rebound_shelf::report::{ListedPack, PackName, Ratio, Report, Share, ShareKind};
+use rebound_shelf::report::{ListedPack, PackName, Presence, Ratio, Report, Share, ShareKind};
 use rebound_shelf::shelf::ItemRef;
 use rebound_shelf::visit::SceneKind;
 use serde_json::json;
@@ -288,7 +288,8 @@ fn chosen_answers_do_not_count_and_a_flawless_sample_leaves_doubt() {
     // Later visits get a batch of their own, which comes first until it has caught up.
     world.visit(2, 30, &[[1, 0]; 10]);
     world.draw(november(2), 1);
-    assert_eq!(world.share().1.coverage, Some(0.25));
+    let Estimate { status, coverage, .. } = world.share().1;
+    assert_eq!((status, coverage), (Status::TooFewAnswers, Some(0.25)));
     world.review(0..10);
     assert_eq!(world.share().1.value, Some(0.25));
 }
@@ -331,4 +332,101 @@ fn an_error_counts_once_after_a_correction_or_a_later_visit() {
     });
     world.draw(november(9), 3);
     assert_eq!(world.share().1.answers, 76);
+}
+
+#[test]
+fn many_small_batches_weigh_as_much_as_their_visits() {
+    let mut world = World::new();
+    for day in 1..=30 {
+        world.visit(day, 1, &[[0, 0]; 24]);
+        world.draw(november(day), 1);
+        for _ in 0..3 {
+            world.visit(day, 1, &[[1, 0]; 2]);
+            world.draw(november(day), 1);
+        }
+    }
+    world.review(0..150);
+    let Estimate { value, coverage, .. } = world.share().1;
+    assert!((0.73..0.87).contains(&value.unwrap()) && coverage.unwrap() > 0.9);
+}
+
+#[test]
+fn a_brand_that_is_overlooked_has_a_low_recall() {
+    let mut world = World::new();
+    world.visit(2, 20, &[[0, 0], [0, 1], [0, 1], [0, 2]]);
+    world.draw(november(2), 1);
+    world.review(0..80);
+    let figures = &world.ask(View::Accuracy).rows[0].figures;
+    for (name, value) in [("brand_accuracy", 1.0), ("brand_recall", 0.25)] {
+        assert_eq!(
+            (figures[name].value, figures[name].review.unwrap().value),
+            (value, Some(value))
+        );
+    }
+}
+
+#[test]
+fn findings_without_a_clear_answer_do_not_raise_availability() {
+    let mut world = World::new();
+    let listing = json!({"sku": "a", "name": "", "brand": "a", "category": "Tea", "own": true,
+        "must_stock": true, "status": "present", "facings": 1, "currency": ""});
+    world
+        .blank
+        .assortment
+        .push(serde_json::from_value(listing).unwrap());
+    world.visit(2, 40, &[[0, 0]]);
+    // These rest on the rep's word.
+    world.visit(2, 10, &[[1, 1]]);
+    world.draw(november(2), 1);
+    for draw in &mut world.days.get_mut(&november(2)).unwrap().2.draws {
+        let (verdict, sku) = match draw.visit.parse::<usize>().unwrap() {
+            _ if draw.subject == sample::Subject::Facing => continue,
+            0..12 => (Verdict::Product, "a"),
+            12..24 => (Verdict::Absent, ""),
+            24..32 => (Verdict::CannotTell, ""),
+            _ => {
+                draw.is_lost = !draw.crops.is_empty();
+                continue;
+            }
+        };
+        draw.answer(verdict, [sku, ""], &world.catalogue, "reviewer", 0)
+            .unwrap();
+    }
+    let value =
+        |world: &World, view: View, name: &str| world.ask(view).rows[0].figures[name].review.unwrap().value;
+    assert_eq!(value(&world, View::Availability, "availability"), Some(0.6));
+    assert_eq!(value(&world, View::Availability, "out_of_stock"), Some(0.4));
+    assert_eq!(value(&world, View::Distribution, "distribution"), None);
+
+    // A later visit leaves the first finding open.
+    world.blank.assortment[0].status = Presence::NotChecked;
+    world.visit(9, 1, &[[1, 1]]);
+    world.visits[50].store = 0;
+    world.draw(november(9), 1);
+    assert_eq!(value(&world, View::Availability, "availability"), None);
+    assert!(value(&world, View::Availability, "availability_at_least").unwrap() < 0.6);
+}
+
+#[test]
+fn a_draw_has_the_stored_name_although_its_lesson_is_undone() {
+    let mut world = World::new();
+    world.visit(2, 1, &[[1, 1]; 2]);
+    let [computed, stored] = ["b", "a"].map(|name| {
+        let facing =
+            json!({"sku": name, "brand": name, "confidence": 90, "row": 0, "box": Place::default().area});
+        let shelf = json!({"width": 0, "height": 0, "rows": 1, "facings": [facing], "tags": [], "gaps": [],
+            "displays": [], "faults": []});
+        let mut report = world.report(0);
+        report.shelves[0].job = 0;
+        report.shelves[0].shelf = serde_json::from_value(shelf).unwrap();
+        report
+    });
+    let mut packs = world.packs(0);
+    restore_names(&mut packs, &computed, &stored);
+    let names = Vec::from_iter(
+        packs
+            .iter()
+            .map(|pack| [pack.name.sku.as_deref(), pack.name.brand.as_deref()]),
+    );
+    assert_eq!(names, [[Some("a"); 2]]);
 }

@@ -34,6 +34,8 @@ const QUALITY: u8 = 80;
 
 impl Facts {
     /// Cuts out some of a day's draws, or `only` these. Returns false if there were none.
+    ///
+    /// A fault of the store costs no try. It is an error only if it has stopped every draw.
     pub(crate) async fn cut(
         &self,
         environment: &str,
@@ -57,6 +59,10 @@ impl Facts {
                         .or_default()
                         .push(crop.area);
                 }
+                // A step has ended badly. One draw at a time finds the photo that is to blame.
+                if draw.tries > 1 {
+                    break;
+                }
             }
         })
         .await?;
@@ -64,9 +70,15 @@ impl Facts {
         if ids.is_empty() {
             return Ok(false);
         }
-        let mut digests = BTreeMap::new();
+        let (mut digests, mut faults) = (BTreeMap::new(), BTreeMap::<u64, ApiError>::new());
         for ((visit, job), areas) in photos {
-            let (photo, turn) = (self.photo(environment, visit, job).await?, turn.clone());
+            let (photo, turn) = match self.photo(environment, visit, job).await {
+                Ok(photo) => (photo, turn.clone()),
+                Err(why) => {
+                    faults.insert(job, why);
+                    continue;
+                }
+            };
             let work = move || {
                 let (_turn, photo) = (turn, photo.as_deref().and_then(upright));
                 Vec::from_iter(
@@ -76,19 +88,28 @@ impl Facts {
                 )
             };
             for (area, bytes) in self.threads.in_turn(work).await? {
-                digests.insert(
-                    (job, area),
-                    self.put(environment, File { visits: 0, bytes }).await?.digest,
-                );
+                match self.put(environment, File { visits: 0, bytes }).await {
+                    Ok(stored) => digests.insert((job, area), stored.digest),
+                    Err(why) => {
+                        faults.insert(job, why.into());
+                        break;
+                    }
+                };
             }
         }
         let _writing = self.writing.lock().await;
         self.edit_sample(environment, date, |sample, _| {
+            let mut has_progress = false;
             for draw in sample
                 .draws
                 .iter_mut()
                 .filter(|draw| draw.is_uncut() && ids.contains(&draw.id))
             {
+                if draw.crops.iter().any(|crop| faults.contains_key(&crop.job)) {
+                    draw.tries = draw.tries.saturating_sub(1);
+                    continue;
+                }
+                has_progress = true;
                 for crop in &mut draw.crops {
                     crop.digest = digests.get(&(crop.job, crop.area)).cloned();
                 }
@@ -96,9 +117,13 @@ impl Facts {
                     draw.lose();
                 }
             }
-            true
+            faults
+                .into_values()
+                .next()
+                .filter(|_| !has_progress)
+                .map_or(Ok(true), Err)
         })
-        .await
+        .await?
     }
 
     /// An uploaded photo, unless it is deleted or lost.
@@ -113,7 +138,7 @@ impl Facts {
         };
         let name = Name::of_upload(environment, file)?;
         let parts = match self.files.get(&name).await {
-            Err(FileError::Missing(_)) => return Ok(None),
+            Err(FileError::Missing(_) | FileError::Damaged(_)) => return Ok(None),
             parts => parts?,
         };
         Ok(Some(parts.try_collect::<Vec<Bytes>>().await?.concat()))

@@ -9,9 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::civil::Date;
-use rebound_insight::{
-    Builder, Day, DayFiles, Days, InsightError, Span, Stored, Table, export, files_to_merge, review,
-};
+use rebound_insight::{Builder, Day, DayFiles, Days, Span, Stored, Table, export, files_to_merge, review};
 use rebound_service::backend::NodeError;
 use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, ErrorCode};
@@ -34,7 +32,7 @@ pub(super) const ALL_EVERY: Duration = Duration::from_secs(600);
 const BATCH: usize = 200;
 
 /// The catalogue with which the last report of an older version was completed.
-struct Known {
+pub(super) struct Known {
     revision: u64,
     /// False if that revision is deleted or damaged, and this is the newest.
     is_own: bool,
@@ -135,9 +133,13 @@ impl Facts {
                     day.merged = true;
                     self.set_days(environment, [(date, day.clone())].into()).await?;
                 }
-                if !day.copied && self.receivers.has_bucket() {
+                let is_copied = day.copied && day.sample.as_ref().is_none_or(|listed| listed.copied);
+                if !is_copied && self.receivers.has_bucket() {
                     self.copy(environment, date, &day).await?;
                     day.copied = true;
+                    if let Some(listed) = &mut day.sample {
+                        listed.copied = true;
+                    }
                     self.set_days(environment, [(date, day)].into()).await?;
                 }
                 Ok::<_, ApiError>(())
@@ -232,7 +234,7 @@ impl Facts {
     }
 
     /// A visit's newest report, with its assortment; `None` if it was deleted meanwhile, or cannot be read.
-    async fn report(
+    pub(super) async fn report(
         &self,
         environment: &str,
         visit: &str,
@@ -311,21 +313,29 @@ impl Facts {
         Ok(stored)
     }
 
-    /// Writes a day's tables into the bucket.
+    /// Writes a day's sample into the bucket, and its other tables if they have changed.
     async fn copy(&self, environment: &str, date: Date, day: &DayFiles) -> Result<(), ApiError> {
-        let files = self.fetch(environment, date, &day.files).await?;
         let sample = match self.sample(environment, date, day).await {
             sample if day.has_answers() => sample?,
             sample => unless_lost(sample)?,
         };
+        let files = if day.copied {
+            None
+        } else {
+            Some(self.fetch(environment, date, &day.files).await?)
+        };
         let tables = self.compute(move || {
-            let day = Day::open(&files)?;
-            let tables = Table::ALL.into_iter().map(|table| export::parquet(&day, table));
-            tables
-                .chain([review::table::parquet(&sample)])
-                .collect::<Result<Vec<_>, InsightError>>()
+            let mut tables = Vec::new();
+            if let Some(files) = files {
+                let day = Day::open(&files)?;
+                for table in Table::ALL {
+                    tables.push((table.name(), export::parquet(&day, table)?));
+                }
+            }
+            tables.push((review::table::NAME, review::table::parquet(&sample)?));
+            Ok(tables)
         });
-        for (table, content) in export::tables().into_iter().zip(tables.await?) {
+        for (table, content) in tables.await? {
             let path = format!("insight/{}", export::path(table, environment, date));
             let copied = self.receivers.replace(&path, &content).await;
             copied.map_err(|error| ApiError::unavailable(&format!("{}: {}", error.why, error.detail)))?;

@@ -9,7 +9,7 @@ use jiff::civil::Date;
 use rebound_core::query::GetRolls;
 use rebound_core::types::SECOND;
 use rebound_core::version::SUPERVISION;
-use rebound_insight::review::{Batch, Census, Draw, Frame, Sample, Tally, decode, encode};
+use rebound_insight::review::{Batch, Census, Draw, Frame, Sample, Tally, decode, encode, restore_names};
 use rebound_insight::{Day, DayFiles, File, Span, Stored, StoredSample};
 use rebound_proto::UploadUri;
 use rebound_service::backend::{Name, NodeError};
@@ -34,15 +34,26 @@ pub(crate) fn first_reviewable(today: Date) -> Date {
     today.saturating_sub(REVIEW_WITHIN)
 }
 
-/// `None` if the visit or its results are deleted, or damaged.
-async fn packs(reports: &Reports, environment: &str, visit: &str) -> Result<Option<VisitPacks>, NodeError> {
-    match Box::pin(reports.packs(environment, visit)).await {
-        Err(why) if why.rejection().is_some() || matches!(why, NodeError::Unreadable(_)) => Ok(None),
-        other => other,
-    }
-}
-
 impl Facts {
+    /// A visit's stored report, with its packs; `None` if the visit or its results are deleted, or damaged.
+    async fn packs(
+        &self,
+        reports: &Reports,
+        environment: &str,
+        visit: &str,
+    ) -> Result<Option<VisitPacks>, ApiError> {
+        let computed = match Box::pin(reports.packs(environment, visit)).await {
+            Err(why) if why.rejection().is_some() || matches!(why, NodeError::Unreadable(_)) => None,
+            other => other?,
+        };
+        let stored = self.report(environment, visit, &mut None).await?;
+        Ok(computed.zip(stored).map(|(mut one, stored)| {
+            restore_names(&mut one.packs, &one.report, &stored);
+            one.report = stored;
+            one
+        }))
+    }
+
     /// False while an earlier build may lead, which would forget the samples.
     pub(crate) async fn has_samples(&self) -> Result<bool, NodeError> {
         Ok(self.documents.read(DEFAULT_ENVIRONMENT, GetRolls).await?.version >= SUPERVISION)
@@ -109,7 +120,7 @@ impl Facts {
         listed.has_answers = sample.draws.iter().any(|draw| draw.is_answered());
         listed.has_uncut = sample.draws.iter().any(|draw| draw.is_uncut());
         listed.has_crops = !kept.is_empty();
-        day.copied &= sample == before.0;
+        listed.copied &= sample == before.0;
         day.sample = Some(listed);
         self.set_days(environment, [(date, day)].into()).await?;
         for digest in before.0.pictures() {
@@ -144,7 +155,7 @@ impl Facts {
         };
         let ((batch, frame), mut draws) = (self.compute(pick).await?, Vec::<Draw>::new());
         for visit in batch.visits() {
-            if let Some(one) = packs(reports, environment, &visit).await? {
+            if let Some(one) = self.packs(reports, environment, &visit).await? {
                 draws.extend(batch.draws(&one.report, &one.packs, one.index.catalogue(), UploadUri::PREFIX));
             }
         }
@@ -174,7 +185,7 @@ impl Facts {
         let drawn = self.sample(environment, date, &day).await?;
         visits.retain(|visit| drawn.draws.iter().any(|draw| draw.visit == *visit));
         for visit in visits {
-            if let Some(one) = packs(reports, environment, &visit).await? {
+            if let Some(one) = self.packs(reports, environment, &visit).await? {
                 self.edit_sample(environment, date, |sample, _| {
                     sample.follow(&one.report, &one.packs, one.index.catalogue())
                 })

@@ -13,6 +13,9 @@ use crate::facts::{BATCHES_MAX, CUT_AT_ONCE, first_reviewable, refusal};
 use crate::service::ShelfService;
 use crate::shelf::date;
 
+/// Most draws of one reply. Each reply reads the whole period.
+const DRAWS_MAX: usize = 100;
+
 pub(super) async fn next_draws(
     service: &ShelfService,
     call: &CallContext,
@@ -57,12 +60,13 @@ pub(super) async fn next_draws(
         let turn = Arc::new(turn(facts).await?);
         open = facts.census(environment, &span, &turn, |_| true).await?.open();
     }
-    let (next, mut draws) = (&open[..open.len().min(CUT_AT_ONCE)], Vec::<Draw>::new());
+    let (next, mut draws) = (&open[..open.len().min(DRAWS_MAX)], Vec::<Draw>::new());
+    let head = &next[..next.len().min(CUT_AT_ONCE)];
     let dates = BTreeSet::from_iter(next.iter().map(|id| id.day));
     for date in dates {
         let mut day = days.remove(&date).unwrap_or_default();
         if day.sample.as_ref().is_some_and(|listed| listed.has_uncut) {
-            facts.cut(environment, date, Some(next)).await?;
+            while facts.cut(environment, date, Some(head)).await? {}
             day = facts.day(environment, date).await?;
         }
         let sample = facts.sample(environment, date, &day).await?;
@@ -74,8 +78,10 @@ pub(super) async fn next_draws(
         );
     }
     draws.sort_by_key(|draw| next.iter().position(|id| *id == draw.id));
+    let left = open.len() - next.len() + draws.len();
+    draws.truncate(draws.iter().take_while(|draw| !draw.is_uncut()).count());
     let index = service.catalogues.newest_index(environment).await?;
-    let queue = Queue::new(&draws, open.len() - next.len() + draws.len(), index.catalogue());
+    let queue = Queue::new(&draws, left, index.catalogue());
     let json = serde_json::to_vec(&queue).map_err(|why| ApiError::unavailable(&why.to_string()))?;
     Ok(v1::NextDrawsReply { json: json.into() })
 }
