@@ -101,7 +101,7 @@ pub static TEXTS: Texts = Texts {
     questions: "Questions",
     retakes: "Photos to take again",
     figures: "Key figures",
-    shares: "Share of shelf",
+    shares: "Share of shelf, unchecked",
     prices: "Prices",
     planograms: "Planograms",
     not_checked: "Not checked",

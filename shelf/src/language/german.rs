@@ -119,7 +119,7 @@ pub static TEXTS: Texts = Texts {
     questions: "Fragen",
     retakes: "Fotos neu aufnehmen",
     figures: "Kennzahlen",
-    shares: "Regalanteil",
+    shares: "Regalanteil, ungeprüft",
     prices: "Preise",
     planograms: "Planogramme",
     not_checked: "Nicht geprüft",

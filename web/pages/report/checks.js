@@ -80,6 +80,7 @@ export function Shares({ report }) {
     </li>`;
   return html`<details class="card">
     <summary><h2>${texts.shares}</h2></summary>
+    <p class="quiet">${texts.sharesUnchecked}</p>
     ${categories.map(
       (category) =>
         html`<h3><bdi>${category || texts.noCategory}</bdi></h3>

@@ -23,6 +23,9 @@ import { texts } from "./texts.js";
 const SURE = 80;
 /** The most packs that one correction takes. */
 const PACKS_MAX = 100;
+/** For how long a change is repeated, and the pause in between. */
+const PATIENCE_MS = 30_000;
+const PAUSE_MS = 1000;
 
 /**
  * What a report alone says of its packs. That needs no network, and outlasts the visit's results.
@@ -54,6 +57,21 @@ export function usePacks(report, asksServer) {
 }
 
 /**
+ * Repeats a change after a temporary failure, which may have left it half done.
+ * @param {() => Promise<unknown>} change
+ */
+async function repeat(change) {
+  for (const end = Date.now() + PATIENCE_MS; ; ) {
+    try {
+      return await change();
+    } catch (error) {
+      if (!Problem.from(error).isTemporary || Date.now() > end) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+  }
+}
+
+/**
  * Makes one change at a time, and keeps the problem of the last.
  * @param {() => void} onEnd Also called after a failure, which may have had its effect.
  */
@@ -63,7 +81,7 @@ export function useChange(onEnd) {
   const run = (change) => {
     if (state.isBusy) return;
     setState({ isBusy: true });
-    change().then(() => setState({}), (error) => setState({ problem: Problem.from(error) })).finally(onEnd);
+    repeat(change).then(() => setState({}), (error) => setState({ problem: Problem.from(error) })).finally(onEnd);
   };
   return { ...state, run };
 }
