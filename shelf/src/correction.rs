@@ -30,6 +30,20 @@ pub struct Correction {
     pub places: Vec<Place>,
     /// A few varied ones, from which recognition learns.
     pub samples: Vec<Sample>,
+    /// True if it stands for a rep's `yes` with a place. It only teaches: the answer names the pack.
+    #[serde(default)]
+    pub is_answer: bool,
+    /// The answers that an undo puts back.
+    #[serde(default)]
+    pub overruled: Vec<Overruled>,
+}
+
+/// An answer that a correction has withdrawn.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overruled {
+    pub answer: Answer,
+    /// The author of its learnt picture, if it had one.
+    pub taught_by: Option<String>,
 }
 
 /// What a correction calls its packs.
@@ -117,6 +131,21 @@ impl Correction {
         self.label == Label::NotHere && self.sku == sku
     }
 
+    /// True if the answer came with it, and goes with it.
+    pub fn includes(&self, answer: &Answer) -> bool {
+        answer.subject() == Some(self.sku.as_str())
+            && (self.is_answer || (self.label == Label::NotHere && answer.verdict == Verdict::No))
+    }
+
+    /// True if the two cannot both be right.
+    pub fn contradicts(&self, other: &Correction) -> bool {
+        if self.label == Label::NotHere || other.label == Label::NotHere {
+            return self.label != other.label && self.sku == other.sku;
+        }
+        (self.label, &self.sku) != (other.label, &other.sku)
+            && self.places.iter().any(|place| other.places.contains(place))
+    }
+
     /// True if an earlier answer cannot stand beside this correction.
     pub fn overrules(&self, answer: &Answer) -> bool {
         if answer.subject() == Some(self.sku.as_str()) {
@@ -128,23 +157,36 @@ impl Correction {
             .is_some_and(|pack| self.places.contains(&pack.place()))
     }
 
-    /// What it still teaches beside `all` corrections and the answers of its visit. A lesson has no places.
+    /// What it still teaches beside `all` corrections and the answers of its visit. A lesson has no places. Only an
+    /// approved correction takes a sample from an approved one.
     #[must_use]
     pub fn lesson(&self, all: &[Correction], answers: &[Answer]) -> Correction {
         let mut lesson = Correction {
             places: Vec::new(),
+            overruled: Vec::new(),
             ..self.clone()
         };
         lesson.samples.retain(|sample| {
             let mut confirmed = answers.iter().filter_map(|one| one.confirmed.as_ref());
-            last_about(all, sample.place).is_some_and(|last| last.id == self.id)
-                && confirmed.all(|pack| pack.place() != sample.place)
+            if self.is_answer {
+                let last = confirmed.rfind(|pack| self.places.contains(&pack.place()));
+                return last.is_some_and(|pack| pack.sku == self.sku);
+            }
+            let peers = all
+                .iter()
+                .filter(|one| one.approved_by.is_some() || self.approved_by.is_none());
+            last_about(peers, sample.place).is_some_and(|last| last.id == self.id)
+                && (self.label == Label::NotHere
+                    || confirmed.all(|pack| pack.place() != sample.place || pack.sku == self.sku))
         });
         lesson
     }
 }
 
 /// The correction that counts for the pack at this place.
-pub(crate) fn last_about(all: &[Correction], place: Place) -> Option<&Correction> {
-    all.iter().rfind(|one| one.places.contains(&place))
+pub(crate) fn last_about<'a>(
+    mut all: impl DoubleEndedIterator<Item = &'a Correction>,
+    place: Place,
+) -> Option<&'a Correction> {
+    all.rfind(|one| !one.is_answer && one.places.contains(&place))
 }

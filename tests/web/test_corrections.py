@@ -53,6 +53,7 @@ def test_corrections_revise_report_and_facts_and_only_approved_ones_give_picture
     rep.answer("here:our1", "no")
     assert [facings(rep, sku) for sku in ("our0", "our1", "rival")] == [4, 0, 7]
     assert {one["sku"]: one["status"] for one in rep.report()["assortment"]}["our1"] == "missing"
+    team.run("report", "a", "--refresh")
     assert team.view("availability", "availability_at_least", "store") == {"101": (9, 10)}
     assert office.client.corrections()["authors"] == [{"name": "page-rep", "corrections": 4, "waiting": 4}]
     assert learnt() == 0
@@ -108,6 +109,8 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
 ) -> None:
     team.visit("a", "101", (AISLE, None))
     open_as_rep(phone, team, "a")
+    expect(phone.get_by_text("Unchecked: recognition")).to_be_attached()
+    phone.route("**/corrections", lambda route: route.fulfill(status=503), times=1)
     phone.get_by_text("Photos (1)").click()
     tap(phone, "Photo 1")
     phone.locator(".named-photo").get_by_role("button", name="Green").first.press("Enter")

@@ -175,7 +175,10 @@ def test_a_question_is_answered_with_a_tap_in_german_and_in_the_dark(
     step(page, "12-frage")
     with page.expect_response(re.compile("/answers/")) as answered:
         question.get_by_role("button", name="Ja, an Stelle 1").click()
-    assert answered.value.json()["learnt"]
+    assert answered.value.json() == {"learnt": None}
+    assert [
+        one["waiting"] for one in cluster.client("reader", environment).get("/v1/corrections").json()["authors"]
+    ] == [1]
     questions = cluster.client("reader", environment).get(f"/v1/visits/{visit}/report").json()["questions"]
     assert [one["answer"]["verdict"] for one in questions if "answer" in one] == ["yes"]
 

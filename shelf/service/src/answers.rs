@@ -21,6 +21,12 @@ pub struct Said {
 }
 
 impl Said {
+    /// What each correction still teaches.
+    pub fn lessons(&self) -> Vec<Correction> {
+        let all = &self.corrections;
+        all.iter().map(|one| one.lesson(all, &self.answers)).collect()
+    }
+
     fn json(&self) -> serde_json::Result<Vec<u8>> {
         let answers = self.answers.iter().map(Entry::Answer);
         let all: Vec<Entry<&Answer, &Correction>> = answers

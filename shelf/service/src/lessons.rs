@@ -26,7 +26,8 @@ use crate::service::ShelfService;
 
 /// The name prefix of the authors' lists; the [`author_key`] follows it.
 const BY_AUTHOR: &str = "corrections/";
-/// The name of the list of approved denials.
+/// The name of the list of approved denials. It also has the approved packs that recognition had named rightly: they
+/// keep a denial from the real product.
 const DENIALS: &str = "denials";
 /// Maximum number of corrections in a list. The oldest go.
 const IN_LIST_MAX: usize = 200;
@@ -40,28 +41,39 @@ pub fn author_key_in(id: &str) -> &str {
     id.split('-').next().unwrap_or_default()
 }
 
-/// An author's latest corrections, oldest first.
+/// An author's latest corrections, and her older ones by which all reports go, oldest first.
 pub async fn of_author(
     documents: &DocumentStore,
     environment: &str,
     key: &str,
 ) -> Result<Vec<Correction>, NodeError> {
-    Ok(open(documents, environment, &format!("{BY_AUTHOR}{key}"))
-        .await?
-        .1)
+    let (_, own) = open(documents, environment, &format!("{BY_AUTHOR}{key}")).await?;
+    let (_, mut all) = unless_damaged(open(documents, environment, DENIALS).await)?;
+    all.retain(|one| author_key_in(&one.id) == key && own.iter().all(|listed| listed.id != one.id));
+    all.extend(own);
+    Ok(all)
 }
 
-/// All who have corrections, by name. Reads only the notes of their lists.
+/// All who have corrections, by name. The counts are from the notes of their lists.
 pub async fn authors(
     documents: &DocumentStore,
     environment: &str,
 ) -> Result<Vec<v1::CorrectionAuthor>, NodeError> {
+    let (_, denials) = unless_damaged(open(documents, environment, DENIALS).await)?;
     let lists = documents.list(environment, BY_AUTHOR).await?;
     let notes = lists
         .iter()
         .filter_map(|(.., list)| serde_json::from_str::<(String, u32, u32)>(&list.note).ok());
-    let notes = BTreeSet::from_iter(notes).into_iter();
+    let mut notes = BTreeSet::from_iter(notes);
+    // A denial may outlast its author's list.
+    for one in &denials {
+        if notes.iter().all(|(name, ..)| *name != one.by) {
+            let count = denials.iter().filter(|other| other.by == one.by).count();
+            notes.insert((one.by.clone(), count as u32, 0));
+        }
+    }
     Ok(notes
+        .into_iter()
         .map(|(name, corrections, waiting)| v1::CorrectionAuthor {
             name,
             corrections,
@@ -76,12 +88,12 @@ pub async fn before(
     environment: &str,
     view: &VisitView,
 ) -> Result<Vec<Correction>, NodeError> {
-    let key = author_key(&view.row.record.rep);
+    let name = format!("{BY_AUTHOR}{}", author_key(&view.row.record.rep));
     let (own, denials) = tokio::join!(
-        of_author(documents, environment, &key),
+        open(documents, environment, &name),
         open(documents, environment, DENIALS)
     );
-    let mut all = unless_damaged(own)?;
+    let mut all = unless_damaged(own)?.1;
     all.extend(unless_damaged(denials)?.1);
     let begun = view.jobs.first().map_or(0, |job| job.job.opened.0);
     all.retain(|one| one.at_us < begun);
@@ -89,29 +101,41 @@ pub async fn before(
     Ok(all)
 }
 
-/// Teaches what a visit's corrections say now, and takes back what those with the ids `undone` have taught. The caller
-/// holds [`Pictures::teaching`](crate::pictures::Pictures::teaching).
+/// Teaches what a visit's corrections say now, and takes back what those with the ids `undone` have taught. The
+/// lessons `known` have given their pictures before.
+///
+/// The caller holds [`Pictures::teaching`](crate::pictures::Pictures::teaching).
 pub async fn teach(
     service: &ShelfService,
     by: &Caller,
     visit: &str,
     said: &Said,
+    known: &[Correction],
     undone: &[String],
 ) -> Result<(), NodeError> {
     let documents = &service.documents;
-    let lessons = Vec::from_iter(
-        said.corrections
-            .iter()
-            .map(|one| one.lesson(&said.corrections, &said.answers)),
-    );
+    let lessons = said.lessons();
     let ids: BTreeSet<String> = lessons.iter().map(|one| &one.id).chain(undone).cloned().collect();
     let approved = lessons.iter().filter(|one| one.approved_by.is_some()).cloned();
-    let (denials, named): (Vec<_>, Vec<_>) = approved.partition(|one| one.label == Label::NotHere);
+    let (mut denials, named): (Vec<_>, Vec<_>) = approved.partition(|one| one.label == Label::NotHere);
     if !(named.is_empty() && undone.is_empty()) {
         let new = pictures(documents, by, &named).await?;
-        service.pictures.learn_corrections(by, visit, &ids, &new).await?;
+        let was_taught = |picture: &Learnt| {
+            let lesson = known.iter().find(|one| picture.question.ends_with(&one.id));
+            lesson.is_some_and(|lesson| lesson.samples.iter().any(|one| one.place == picture.pack.place()))
+        };
+        service
+            .pictures
+            .learn_corrections(by, visit, &ids, new, was_taught)
+            .await?;
     }
-    if !(denials.is_empty() && undone.is_empty()) {
+    if !(denials.is_empty() && named.is_empty() && undone.is_empty()) {
+        for mut one in named {
+            one.samples.retain(|sample| sample.sku.as_ref() == Some(&one.sku));
+            if !one.samples.is_empty() {
+                denials.push(one);
+            }
+        }
         replace(documents, by, DENIALS, visit, &ids, &denials).await?;
     }
     // These lists come last: head office can undo a correction again for as long as it finds it there.

@@ -292,13 +292,14 @@ impl Pictures {
     }
 
     /// Puts `new` in the place of what a visit's corrections with these ids have taught, and of what its packs were
-    /// called before.
+    /// called before. A picture that `was_taught` is not added again: somebody may have removed it.
     pub async fn learn_corrections(
         &self,
         by: &Caller,
         visit: &str,
         ids: &BTreeSet<String>,
-        new: &[Learnt],
+        mut new: Vec<Learnt>,
+        was_taught: impl Fn(&Learnt) -> bool,
     ) -> Result<(), NodeError> {
         let mut earlier = self.all_learnt(&by.environment).await?;
         earlier.retain(|one| {
@@ -311,7 +312,8 @@ impl Pictures {
                 && new.iter().all(|new| new.id != one.id)
         });
         let earlier: Vec<String> = earlier.into_iter().map(|one| one.id).collect();
-        self.add_learnt(by, new).await?;
+        new.retain(|one| !was_taught(one));
+        self.add_learnt(by, &new).await?;
         self.remove_learnt(by, &earlier).await
     }
 

@@ -29,6 +29,7 @@ use crate::threads::Threads;
 mod findings;
 mod packs;
 mod photos;
+mod revise;
 mod shared;
 mod step;
 
@@ -59,6 +60,7 @@ pub struct Reports {
     pub revisions: Revisions,
     pub deliveries: Deliveries,
     pub shared: shared::SharedReports,
+    pub unsettled: revise::Unsettled,
 }
 
 impl Reports {

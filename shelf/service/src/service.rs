@@ -28,7 +28,7 @@ pub struct ShelfService {
     pub(crate) revisions: Revisions,
     pub(crate) pictures: Pictures,
     pub(crate) deliveries: Deliveries,
-    pub(crate) reports: Reports,
+    pub(crate) reports: Arc<Reports>,
     pub(crate) facts: Facts,
     pub(crate) galleries: Galleries,
     pub(crate) doubts: Doubts,
@@ -50,7 +50,7 @@ impl ShelfService {
             lanes: Default::default(),
         };
         ShelfService {
-            reports: Reports {
+            reports: Arc::new(Reports {
                 documents: documents.clone(),
                 threads: threads.clone(),
                 catalogues: catalogues.clone(),
@@ -58,7 +58,8 @@ impl ShelfService {
                 revisions: revisions.clone(),
                 deliveries: deliveries.clone(),
                 shared: Default::default(),
-            },
+                unsettled: Mutex::default(),
+            }),
             facts: Facts::new(&scheduler, &threads, &catalogues, &revisions),
             galleries: Galleries::new(&scheduler, &threads, &catalogues, &pictures),
             doubts: Doubts::new(documents, &revisions),

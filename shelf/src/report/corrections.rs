@@ -21,7 +21,9 @@ pub fn recall(lessons: &[Correction], photos: &[&Photo], shelves: &mut [Option<S
     for (photo, (source, shelf)) in (0..).zip(photos.iter().zip(shelves.iter())) {
         for (at, facing) in (0..).zip(shelf.iter().flat_map(|shelf| &shelf.facings)) {
             let look = source.seen().and_then(|seen| seen.look_of(facing.area));
-            if let Some(lesson) = look.and_then(|look| nearest(lessons, facing, look)) {
+            if let Some(lesson) = look.and_then(|look| nearest(lessons, facing, look))
+                && changes(lesson, facing)
+            {
                 found.push((ItemRef { photo, index: at }, lesson));
             }
         }
@@ -31,16 +33,20 @@ pub fn recall(lessons: &[Correction], photos: &[&Photo], shelves: &mut [Option<S
     }
 }
 
+/// False if the lesson agrees with the pack's name. It then only keeps other lessons from the pack.
+fn changes(lesson: &Correction, facing: &Facing) -> bool {
+    (facing.sku.as_ref() == Some(&lesson.sku)) == (lesson.label == Label::NotHere)
+}
+
 /// The lesson with the sample that is most like the pack, and of equal ones the last.
 fn nearest<'a>(lessons: &'a [Correction], facing: &Facing, look: &Look) -> Option<&'a Correction> {
     let brand = facing.counted_brand().map(|(brand, _)| brand);
     let likeness = |lesson: &Correction, sample: &Sample| {
-        let is_same_mistake = match (&facing.sku, lesson.label) {
-            (sku, Label::NotHere) => sku.as_ref() == Some(&lesson.sku),
-            (Some(_), _) => facing.sku == sample.sku,
-            (None, _) => brand == sample.brand.as_deref(),
+        let is_same_mistake = match &facing.sku {
+            Some(sku) => facing.sku == sample.sku || lesson.denies(sku),
+            None => brand == sample.brand.as_deref(),
         };
-        let least = if lesson.label == Label::Product {
+        let least = if lesson.label == Label::Product && changes(lesson, facing) {
             NAMES_FROM
         } else {
             Look::SAME
@@ -59,7 +65,7 @@ fn nearest<'a>(lessons: &'a [Correction], facing: &Facing, look: &Look) -> Optio
 pub fn apply(corrections: &[Correction], photos: &[&Photo], shelves: &mut [Option<Shelf>], index: &Index) {
     // Packs go last. Otherwise another place of a removed pack might be taken for its neighbour.
     let mut removed: Vec<(u32, Place)> = Vec::new();
-    for correction in corrections {
+    for correction in corrections.iter().filter(|one| !one.is_answer) {
         for place in &correction.places {
             let Some(photo) = photos
                 .iter()

@@ -48,8 +48,10 @@ impl Report {
         if visit.partial {
             warnings.insert(0, Warning::new(Problem::Partial, texts));
         }
-        recall(&visit.lessons, photos, &mut shelves, basis.index);
         let list = list.map(|list| (list, shelves.clone()));
+        recall(&visit.lessons, photos, &mut shelves, basis.index);
+        // An answer names a place by its number, so corrections must not change the places of a revision.
+        let uncorrected = (!visit.corrections.is_empty()).then(|| Likeness::new(&shelves, basis.index));
         apply(&visit.corrections, photos, &mut shelves, basis.index);
         let likeness = Likeness::new(&shelves, basis.index);
         questions::apply(&visit.answers, photos, &mut shelves, basis.index);
@@ -128,7 +130,12 @@ impl Report {
             all_checked: false,
             photos: counts,
             actions: actions(drafts, catalogue, &rules, &visit.answers, texts),
-            questions: questions::questions(&stock.asked, &likeness, &visit.answers, texts),
+            questions: questions::questions(
+                &stock.asked,
+                uncorrected.as_ref().unwrap_or(&likeness),
+                &visit.answers,
+                texts,
+            ),
             retakes,
             figures,
             shares,

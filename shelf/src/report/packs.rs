@@ -26,7 +26,7 @@ pub struct ListedPack {
     pub scene: SceneKind,
     /// What the report counts it as.
     pub name: PackName,
-    /// What it was before the visit's corrections and answers; `None`: somebody has added it.
+    /// What it was before all lessons, corrections and answers; `None`: somebody has added it.
     pub recognised: Option<PackName>,
     /// True if it has a product or a brand that is not sure.
     pub is_doubtful: bool,
@@ -58,7 +58,7 @@ impl PackName {
     }
 }
 
-/// `recognised` has the shelves as they were before the visit's corrections and answers.
+/// `recognised` has the shelves as they were before all lessons, corrections and answers.
 pub(super) fn list(
     scene: &Scene,
     recognised: &[Option<Shelf>],
@@ -104,7 +104,7 @@ pub(super) fn list(
             group: objects
                 .find(|one| one.area == facing.area)
                 .and_then(|one| one.group),
-            correction: last_about(&visit.corrections, place).map(|one| one.id.clone()),
+            correction: last_about(visit.corrections.iter(), place).map(|one| one.id.clone()),
         }
     };
     scene.packs.iter().flatten().map(listed).collect()

@@ -23,6 +23,7 @@ mod reps;
 mod shop;
 
 // The tests.
+mod corrections;
 mod costs;
 mod refusals;
 mod reviews;

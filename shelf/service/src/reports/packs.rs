@@ -35,19 +35,7 @@ impl Reports {
             .map(Some)
     }
 
-    /// Stores a finished visit's answers and corrections as a revision now. If this fails, the core orders that later.
-    /// `refresh` uses the newest catalogue.
-    pub async fn revise(&self, environment: &str, id: &str, refresh: bool) -> Result<(), NodeError> {
-        let mut view = self.view(environment, id).await?;
-        if view.row.state.is_finished() {
-            view.changed = view.changed.max(view.answered);
-            let refresh = refresh || Situation::of(&view, false).kept_catalogue().is_none();
-            self.update(environment, &view, refresh).await?;
-        }
-        Ok(())
-    }
-
-    async fn view(&self, environment: &str, id: &str) -> Result<VisitView, NodeError> {
+    pub(super) async fn view(&self, environment: &str, id: &str) -> Result<VisitView, NodeError> {
         let visit = VisitRef::Id(id.to_owned());
         self.documents.read(environment, GetVisit { visit }).await
     }

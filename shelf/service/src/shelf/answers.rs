@@ -4,17 +4,20 @@ use futures_util::StreamExt as _;
 use rebound_core::query::VisitView;
 use rebound_core::reply::CommandError;
 use rebound_core::state::visits::{ANSWERS, ASKED};
+use rebound_core::types::Caller;
+use rebound_core::version::SUPERVISION;
 use rebound_proto::v1;
+use rebound_service::authz::{SUBMIT, allow};
 use rebound_service::backend::{Digest, Name, NodeError};
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::correction::Label;
 use rebound_shelf::report::{BadAnswer, Question, Report};
 use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
-use super::corrections::{correct, follow_answer};
+use super::corrections::{check_answer, correct, correction_of, follow_answer};
 use super::invalid;
 use super::visits::reference;
-use crate::answers::add_answer;
+use crate::answers::{add_answer, read_list};
 use crate::pictures::variety::Appearance;
 use crate::pictures::{Crop, Learnt, key};
 use crate::results::{seen, whole_uri};
@@ -70,29 +73,60 @@ pub(super) async fn answer(
         add_answer(documents, &by, ANSWERS, &view, &answer).await?;
         return Ok(v1::AnswerReply::default());
     };
-    let mut new = None;
+    let (mut new, mut correction) = (None, None);
     if let Some(pack) = answer.confirmed.clone() {
-        let crop = match stored {
-            Some(digest) => Crop::Stored(digest),
-            None => Crop::Uncut(whole_uri(documents, environment, &pack).await?),
-        };
-        let seen = seen(documents, environment, pack.job, pack.task).await?;
-        let appearance = Appearance::of(&seen, pack.area);
-        new = Some(Learnt::new(&by, view.now.0, visit, id, pack, crop, appearance));
+        // A rep's word reaches the gallery of all only once it is approved.
+        if allow(SUBMIT, call).is_ok() || view.cluster_version < SUPERVISION {
+            new = Some(picture_of(service, &by, &view, id, pack, stored).await?);
+        } else {
+            correction = Box::pin(correction_of(service, &by, &view, &pack)).await?;
+        }
     }
     let pictures = &service.pictures;
     let _turn = pictures.teaching.lock().await;
+    let (_, before) = read_list(documents, environment, ASKED, visit).await?;
+    check_answer(call, &before, &answer)?;
     let all = add_answer(documents, &by, ASKED, &view, &answer).await?;
     pictures.learn(&by, visit, &question.sku, new.as_ref()).await?;
     // A pack is one product only, so it no longer teaches what the rep called it before.
     for earlier in all.answers.iter().filter_map(|one| one.confirmed.as_ref()) {
-        if new.as_ref().is_some_and(|new| contradicts(&new.pack, earlier)) {
+        if answer
+            .confirmed
+            .as_ref()
+            .is_some_and(|pack| contradicts(pack, earlier))
+        {
             pictures.learn(&by, visit, &earlier.sku, None).await?;
         }
     }
-    follow_answer(service, &by, &view, all, &answer).await?;
+    follow_answer(service, &by, &view, all, &before.lessons(), &answer, correction).await?;
     let learnt = new.map(|new| new.id).unwrap_or_default();
     Ok(v1::AnswerReply { learnt })
+}
+
+/// The learnt picture of a confirmed pack. `stored` is the digest of its crop.
+pub(super) async fn picture_of(
+    service: &ShelfService,
+    by: &Caller,
+    view: &VisitView,
+    question: &str,
+    pack: Confirmed,
+    stored: Option<String>,
+) -> Result<Learnt, ApiError> {
+    let crop = match stored {
+        Some(digest) => Crop::Stored(digest),
+        None => Crop::Uncut(whole_uri(&service.documents, &by.environment, &pack).await?),
+    };
+    let seen = seen(&service.documents, &by.environment, pack.job, pack.task).await?;
+    let appearance = Appearance::of(&seen, pack.area);
+    Ok(Learnt::new(
+        by,
+        view.now.0,
+        &view.row.id,
+        question,
+        pack,
+        crop,
+        appearance,
+    ))
 }
 
 /// Checks an answer as far as that needs no report.

@@ -1,24 +1,26 @@
-//! The calls that make, approve and undo corrections. Each writes the visit's list, and then what follows from it. So
-//! each is safe to repeat, also after it has failed half-way.
+//! The calls that make, approve and undo corrections. A correction enters the visit's list before it teaches, and leaves
+//! it last. So each call is safe to repeat, also after it has failed half-way.
 
-use rebound_core::query::VisitView;
 use rebound_core::state::visits::{ASKED, VisitRef};
-use rebound_core::types::Caller;
 use rebound_core::version::SUPERVISION;
 use rebound_proto::v1;
 use rebound_service::authz::{OPERATE, allow};
 use rebound_service::documents::missing;
 use rebound_service::{ApiError, CallContext, ErrorCode};
-use rebound_shelf::correction::{Correction, Label};
-use rebound_shelf::visit::{Answer, Verdict};
+use rebound_shelf::correction::{Correction, Label, Overruled};
+use rebound_shelf::visit::Answer;
 
+use super::answers::picture_of;
 use crate::answers::{Said, change_list, read_list};
 use crate::lessons::{author_key, author_key_in, of_author, teach};
+use crate::pictures::Learnt;
 use crate::service::ShelfService;
 
+mod answered;
 mod draft;
 mod lists;
 
+pub(super) use answered::{check_answer, correction_of, follow_answer};
 pub(super) use lists::{corrections, visit_packs};
 
 /// Maximum number of corrections of a visit, and of places in all of them.
@@ -54,6 +56,12 @@ pub(super) async fn correct(
         if newest.catalogue().product(&new.sku).is_none() {
             return Err(ApiError::invalid("sku", "is not a product of the catalogue"));
         }
+        if !view.row.state.is_finished() {
+            return Err(ApiError::invalid(
+                "sku",
+                "is newer than the visit's report; finish the visit first",
+            ));
+        }
     }
     let (_, said) = read_list(documents, environment, ASKED, visit).await?;
     if let Some(same) = said.corrections.iter().find(|one| one.id == new.id) {
@@ -62,21 +70,33 @@ pub(super) async fn correct(
         draft::complete(&mut new, &listed, documents, environment).await?;
         new.approved_by = allow(OPERATE, call).is_ok().then(|| by.actor.clone());
     }
+    service
+        .reports
+        .renew_catalogue(environment, &view, is_new_product)
+        .await?;
 
-    let turn = service.pictures.teaching.lock().await;
+    let _turn = service.pictures.teaching.lock().await;
     let (_, said) = read_list(documents, environment, ASKED, visit).await?;
     check_room(&said, &new)?;
-    for answer in &said.answers {
-        if let Some(pack) = &answer.confirmed
-            && new.overrules(answer)
-        {
-            service.pictures.learn(&by, visit, &pack.sku, None).await?;
+    check_rank(call, &said, &new)?;
+    let mut learnt = Vec::new();
+    if said
+        .answers
+        .iter()
+        .any(|one| one.confirmed.is_some() && new.overrules(one))
+    {
+        learnt = service.pictures.all_learnt(environment).await?;
+    }
+    let said = change_list(documents, &by, ASKED, &view, |said| add(said, &new, &learnt)).await?;
+    service.reports.revise_soon(environment, visit).await;
+    for correction in &said.corrections {
+        for one in &correction.overruled {
+            if let Some(pack) = &one.answer.confirmed {
+                service.pictures.learn(&by, visit, &pack.sku, None).await?;
+            }
         }
     }
-    let said = change_list(documents, &by, ASKED, &view, |said| add(said, &new)).await?;
-    teach(service, &by, visit, &said, &[]).await?;
-    drop(turn);
-    service.reports.revise(environment, visit, is_new_product).await?;
+    teach(service, &by, visit, &said, &other_lessons(&said, &new.id), &[]).await?;
     Ok(lists::correction(&new))
 }
 
@@ -105,7 +125,7 @@ pub(super) async fn approve_correction(
     let said = change_list(&service.documents, &by, ASKED, &view, approve).await?;
     let approved = said.corrections.iter().find(|one| one.id == id);
     let approved = approved.ok_or_else(|| missing(format!("such correction of visit {}", view.row.id)))?;
-    teach(service, &by, &view.row.id, &said, &[]).await?;
+    teach(service, &by, &view.row.id, &said, &other_lessons(&said, &id), &[]).await?;
     Ok(lists::correction(approved))
 }
 
@@ -139,40 +159,57 @@ pub(super) async fn undo_correction(
             "only its author or an operator may undo a correction",
         ));
     }
-    let (ids, turn) = ([id], service.pictures.teaching.lock().await);
+    let ids = [id.clone()];
     let Some(view) = view else {
-        teach(service, &by, &visit, &Said::default(), &ids).await?;
+        let _turn = service.pictures.teaching.lock().await;
+        teach(service, &by, &visit, &Said::default(), &[], &ids).await?;
         return Ok(v1::UndoCorrectionReply { revised: false });
     };
-    let said = change_list(&service.documents, &by, ASKED, &view, |said| remove(said, &ids)).await?;
-    teach(service, &by, &visit, &said, &ids).await?;
-    drop(turn);
-    service.reports.revise(&by.environment, &visit, false).await?;
+    service
+        .reports
+        .renew_catalogue(&by.environment, &view, false)
+        .await?;
+    let _turn = service.pictures.teaching.lock().await;
+    let (_, mut said) = read_list(&service.documents, &by.environment, ASKED, &visit).await?;
+    let known = said.lessons();
+    for Overruled { answer, taught_by } in remove(&mut said, &id) {
+        if let (Some(pack), Some(author)) = (answer.confirmed, taught_by) {
+            let mut picture = picture_of(service, &by, &view, &answer.action, pack, None).await?;
+            picture.by = author;
+            service
+                .pictures
+                .learn(&by, &visit, &picture.pack.sku, Some(&picture))
+                .await?;
+        }
+    }
+    teach(service, &by, &visit, &said, &known, &ids).await?;
+    change_list(&service.documents, &by, ASKED, &view, |said| {
+        drop(remove(said, &id))
+    })
+    .await?;
+    service.reports.revise_soon(&by.environment, &visit).await;
     Ok(v1::UndoCorrectionReply { revised: true })
 }
 
-/// Brings a visit's corrections in line with a new answer, which `said` has: a `yes` undoes the denials of its product.
-/// The caller holds [`Pictures::teaching`](crate::pictures::Pictures::teaching).
-pub(super) async fn follow_answer(
-    service: &ShelfService,
-    by: &Caller,
-    view: &VisitView,
-    mut said: Said,
-    answer: &Answer,
-) -> Result<(), ApiError> {
-    if said.corrections.is_empty() || view.row.record.archived {
-        return Ok(());
-    }
-    let here = answer.subject().filter(|_| answer.verdict == Verdict::Yes);
-    let denials = said
+fn other_lessons(said: &Said, id: &str) -> Vec<Correction> {
+    said.lessons().into_iter().filter(|one| one.id != id).collect()
+}
+
+/// Only an operator may contradict another author's approved correction, as long as that counts.
+fn check_rank(call: &CallContext, said: &Said, new: &Correction) -> Result<(), ApiError> {
+    let counts = |one: &Correction| match one.label {
+        Label::NotHere => said.answers.iter().any(|answer| one.includes(answer)),
+        _ => !one.lesson(&said.corrections, &said.answers).samples.is_empty(),
+    };
+    let mut approved = said
         .corrections
         .iter()
-        .filter(|one| here.is_some_and(|sku| one.denies(sku)));
-    let ids = Vec::from_iter(denials.map(|one| one.id.clone()));
-    remove(&mut said, &ids);
-    // Here the list comes last, because a repeated answer finds the ids only in it.
-    teach(service, by, &view.row.id, &said, &ids).await?;
-    change_list(&service.documents, by, ASKED, view, |said| remove(said, &ids)).await?;
+        .filter(|one| one.approved_by.is_some() && one.by != new.by);
+    if allow(OPERATE, call).is_err() && approved.any(|one| one.contradicts(new) && counts(one)) {
+        return Err(ApiError::denied(
+            "head office has corrected this; only an operator may change it",
+        ));
+    }
     Ok(())
 }
 
@@ -191,21 +228,51 @@ fn check_room(said: &Said, new: &Correction) -> Result<(), ApiError> {
 }
 
 /// A denial is also the answer `no`, which makes a must-stock product missing.
-fn add(said: &mut Said, new: &Correction) {
-    said.answers.retain(|answer| !new.overrules(answer));
+fn add(said: &mut Said, new: &Correction, learnt: &[Learnt]) {
+    let same = said.corrections.iter().position(|one| one.id == new.id);
+    let mut new = same.map_or_else(|| new.clone(), |at| said.corrections.remove(at));
+    for answer in std::mem::take(&mut said.answers) {
+        if !new.overrules(&answer) {
+            said.answers.push(answer);
+        } else if !new.includes(&answer) {
+            let picture = learnt
+                .iter()
+                .find(|one| one.visit == new.visit && one.question == answer.action);
+            let taught_by = picture.map(|one| one.by.clone());
+            new.overruled.push(Overruled { answer, taught_by });
+        }
+    }
     if new.label == Label::NotHere {
         said.answers.push(Answer::not_here(&new.sku));
     }
-    said.corrections.retain(|one| one.id != new.id);
-    said.corrections.push(new.clone());
+    said.corrections.push(new);
 }
 
-fn remove(said: &mut Said, ids: &[String]) {
-    for undone in said.corrections.iter().filter(|one| ids.contains(&one.id)) {
-        said.answers
-            .retain(|one| one.verdict != Verdict::No || !one.subject().is_some_and(|sku| undone.denies(sku)));
+/// Returns the answers that count again.
+fn remove(said: &mut Said, id: &str) -> Vec<Overruled> {
+    let mut restored = Vec::new();
+    let Some(at) = said.corrections.iter().position(|one| one.id == id) else {
+        return restored;
+    };
+    let undone = said.corrections.remove(at);
+    let later = &mut said.corrections[at..];
+    said.answers
+        .retain(|answer| !undone.includes(answer) || later.iter().any(|one| one.includes(answer)));
+    for correction in later.iter_mut() {
+        correction.overruled.retain(|one| !undone.includes(&one.answer));
     }
-    said.corrections.retain(|one| !ids.contains(&one.id));
+    for one in undone.overruled {
+        if let Some(next) = later
+            .iter_mut()
+            .find(|next| !next.is_answer && next.overrules(&one.answer))
+        {
+            next.overruled.push(one);
+        } else if said.answers.iter().all(|other| other.action != one.answer.action) {
+            said.answers.push(one.answer.clone());
+            restored.push(one);
+        }
+    }
+    restored
 }
 
 fn too_old() -> ApiError {
@@ -229,13 +296,29 @@ mod tests {
     fn a_denial_comes_and_goes_with_its_answer() {
         let mut said = Said::default();
         for sku in [1, 2, 2] {
-            add(&mut said, &denial(sku));
+            add(&mut said, &denial(sku), &[]);
         }
-        remove(&mut said, &["1".to_owned()]);
+        remove(&mut said, "1");
         assert_eq!(
             (said.answers, said.corrections),
             (vec![Answer::not_here("2")], vec![denial(2)])
         );
+    }
+
+    #[test]
+    fn an_answer_is_back_when_all_that_overruled_it_is_undone() {
+        let mut said = Said::default();
+        said.answers.push(Answer::not_here("1"));
+        for id in ["a", "a", "b"] {
+            let named = Correction {
+                id: id.to_owned(),
+                label: Label::Product,
+                ..denial(1)
+            };
+            add(&mut said, &named, &[]);
+        }
+        assert_eq!(["a", "b"].map(|id| remove(&mut said, id).len()), [0, 1]);
+        assert_eq!(said.answers, [Answer::not_here("1")]);
     }
 
     #[test]

@@ -159,6 +159,12 @@ fn a_lesson_needs_the_same_look_and_the_same_mistake() {
             (pack.in_shares, pack.is_doubtful),
             (label != Label::NotAPack, label == Label::Product)
         );
+        assert_eq!(pack.recognised.unwrap().sku.as_deref(), Some("oat"));
+        for (label, sku) in [(Label::Product, "oat"), (Label::NotHere, "bran")] {
+            visited.visit.lessons.truncate(1);
+            visited.visit.lessons.push(correction(label, sku, 9, 9));
+            assert_eq!(names(&visited), "oat oat nut");
+        }
     }
 }
 
@@ -178,4 +184,23 @@ fn a_correction_overrules_what_was_said_of_its_pack_before() {
         [true, false]
     );
     assert!(all[1].lesson(&all, &[yes]).samples.is_empty());
+}
+
+#[test]
+fn a_correction_that_waits_takes_no_sample_from_an_approved_one() {
+    let mut all = ["nut", "bran"].map(|sku| correction(Label::Product, sku, 0, 1));
+    all[0].approved_by = Some("office".into());
+    assert_eq!(all[0].lesson(&all, &[]).samples.len(), 1);
+}
+
+#[test]
+fn a_correction_keeps_the_places_of_questions() {
+    let mut visited = Visited::pictured(catalogue().must_stock(&[("nut", 1, 0)]), &["oat ~corn:70~nut:6"]);
+    let places = visited.report().questions.remove(0).places;
+    visited.visit.answers.push(Answer::not_here("nut"));
+    visited
+        .visit
+        .corrections
+        .push(correction(Label::Product, "bran", 0, 1));
+    assert_eq!(visited.report().questions[0].places, places);
 }

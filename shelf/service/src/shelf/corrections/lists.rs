@@ -128,7 +128,7 @@ pub fn correction(one: &Correction) -> v1::Correction {
     }
 }
 
-fn pack_box(Place { job, task, area }: Place) -> v1::PackBox {
+pub fn pack_box(Place { job, task, area }: Place) -> v1::PackBox {
     v1::PackBox {
         job,
         task,

@@ -1,0 +1,99 @@
+//! What the answer to a question means for the corrections of its visit.
+
+use rebound_core::query::VisitView;
+use rebound_core::state::visits::ASKED;
+use rebound_core::types::Caller;
+use rebound_proto::v1;
+use rebound_service::{ApiError, CallContext, ErrorCode};
+use rebound_shelf::correction::{Correction, Label};
+use rebound_shelf::visit::{Answer, Confirmed, Verdict};
+
+use super::{check_rank, check_room, draft, lists};
+use crate::answers::{Said, change_list};
+use crate::lessons::teach;
+use crate::service::ShelfService;
+
+/// Refuses an answer that the caller could not make as a correction either.
+pub fn check_answer(call: &CallContext, said: &Said, answer: &Answer) -> Result<(), ApiError> {
+    let claim = Correction {
+        by: call.caller().actor,
+        label: match answer.verdict {
+            Verdict::No => Label::NotHere,
+            _ => Label::Product,
+        },
+        sku: answer.subject().unwrap_or_default().to_owned(),
+        places: answer.confirmed.iter().map(Confirmed::place).collect(),
+        ..Correction::default()
+    };
+    check_rank(call, said, &claim)
+}
+
+/// The correction by which a rep's `yes` teaches. `None`: the visit no longer has the pack.
+pub async fn correction_of(
+    service: &ShelfService,
+    by: &Caller,
+    view: &VisitView,
+    pack: &Confirmed,
+) -> Result<Option<Correction>, ApiError> {
+    let Some(listed) = service.reports.packs(&by.environment, &view.row.id).await? else {
+        return Ok(None);
+    };
+    let request = v1::CorrectRequest {
+        visit: view.row.id.clone(),
+        label: Label::Product.name().to_owned(),
+        sku: pack.sku.clone(),
+        places: vec![lists::pack_box(pack.place())],
+        ..Default::default()
+    };
+    let mut new = draft::checked(request, &by.actor, view.now.0)?;
+    new.id.push_str("-yes");
+    new.is_answer = true;
+    match draft::complete(&mut new, &listed, &service.documents, &by.environment).await {
+        Ok(()) => Ok(Some(new)),
+        Err(why) if why.code == ErrorCode::InvalidArgument => Ok(None),
+        Err(why) => Err(why),
+    }
+}
+
+/// Brings the corrections in line with an answer, which `said` has and the lessons `known` lack. `new` replaces the
+/// correction of an earlier answer, and a `yes` undoes the denials of its product.
+///
+/// The caller holds [`Pictures::teaching`](crate::pictures::Pictures::teaching).
+pub async fn follow_answer(
+    service: &ShelfService,
+    by: &Caller,
+    view: &VisitView,
+    mut said: Said,
+    known: &[Correction],
+    answer: &Answer,
+    new: Option<Correction>,
+) -> Result<(), ApiError> {
+    if (said.corrections.is_empty() && new.is_none()) || view.row.record.archived {
+        return Ok(());
+    }
+    let undone = said.corrections.iter().filter(|one| {
+        answer.subject() == Some(one.sku.as_str())
+            && (one.is_answer || (one.label == Label::NotHere && answer.verdict == Verdict::Yes))
+            && new.as_ref().is_none_or(|new| new.id != one.id)
+    });
+    let ids = Vec::from_iter(undone.map(|one| one.id.clone()));
+    let follow = |said: &mut Said| {
+        said.corrections.retain(|one| !ids.contains(&one.id));
+        for correction in &mut said.corrections {
+            correction
+                .overruled
+                .retain(|one| one.answer.action != answer.action);
+        }
+        if let Some(new) = &new
+            && said.corrections.iter().all(|one| one.id != new.id)
+            && check_room(said, new).is_ok()
+        {
+            said.corrections.push(new.clone());
+        }
+    };
+    follow(&mut said);
+    // The list comes last, because a repeated answer finds the ids only in it.
+    teach(service, by, &view.row.id, &said, known, &ids).await?;
+    change_list(&service.documents, by, ASKED, view, follow).await?;
+    Ok(())
+}
