@@ -42,8 +42,10 @@ pub async fn work(cluster: &Cluster, ledger: &RefCell<Ledger>, date: &str, dice:
         if dice.random_bool(0.3) {
             App::office(cluster, tenant).import().await;
         }
+        // Only a submitter's `yes` gives a learnt picture at once.
+        let role = |store| if store == 0 { Role::Submitter } else { Role::Rep };
         reps.extend((0..STORES).map(|store| Rep {
-            app: App::new(cluster, tenant, Role::Rep, &format!("rep-{store}")),
+            app: App::new(cluster, tenant, role(store), &format!("rep-{store}")),
             ledger,
             store,
             visit: format!("{date}-{store}"),
