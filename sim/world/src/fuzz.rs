@@ -212,6 +212,13 @@ mod tests {
         }
     }
 
+    /// In this seed the cloud throttles the start for 27 s, and then its lists.
+    #[test]
+    fn a_spare_that_started_late_is_kept_for_its_billed_minute() {
+        let violations = run_seed(3095, &FaultFilter::default()).violations;
+        assert!(violations.is_empty(), "{violations:#?}");
+    }
+
     /// `make check` runs this after a change of the core. The next test has other seeds.
     #[test]
     fn six_seeds_hold_the_invariants() {

@@ -268,11 +268,12 @@ fn workers<'a>(
                 .then_some(EndReason::Drained)
                 .filter(|_| bought.is_some_and(|(_, machine)| machine.may_end(&terms, now))),
             // The cloud's clock may be far ahead. So the minimum billed time ends at most [`BILLED_MIN`] after the
-            // worker joined.
+            // worker joined. That also holds until the cloud lists the machine: its start may have been throttled.
             paid_for_until: bought.map_or(now, |(_, machine)| {
+                let latest = Time(worker.joined.0.saturating_add(BILLED_MIN));
                 machine
-                    .paid_for_until()
-                    .min(Time(worker.joined.0.saturating_add(BILLED_MIN)))
+                    .running
+                    .map_or(latest, |_| machine.paid_for_until().min(latest))
             }),
             since: Some(worker.joined),
             price: bought.map_or(MicroUsd(0), |(_, machine)| machine.price),
