@@ -78,6 +78,10 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
     tokio::spawn(alarms.clone().repeat());
     let lock = lock(&config.data_dir)?;
     let mark = kill_leftover_processes(&lock)?;
+    saved_session::drop_foreign(&config.data_dir, &config.name).map_err(|error| StartError::DataDir {
+        path: config.data_dir.clone(),
+        error,
+    })?;
     let (spool, spooled) = Spool::open(&config.data_dir)?;
     let noop = Noop::new(config.noop_bytes, config.noop_text.as_deref());
     let noop = noop.map_err(|error| StartError::System {

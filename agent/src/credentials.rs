@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use rebound_alarms::Alarms;
 use rebound_proto::v1;
 use rebound_tls::{
-    Credentials, CredentialsError, EnrolError, Enrolled, Live, Security, WorkerClaims, enrol, renew,
+    Credentials, CredentialsError, EnrolError, Enrolled, Live, Security, Who, WorkerClaims, enrol, renew,
 };
 use thiserror::Error;
 use tokio::sync::watch;
@@ -82,11 +82,21 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// Loads the credentials in `folder`. Joins if they are missing or damaged.
+    /// Loads the credentials in `folder`. Joins if they are missing, damaged or another machine's.
     async fn load(&self, folder: &Path) -> Result<Live, OpenError> {
         let enrolled = loop {
             let damage = match Credentials::are_in(folder).then(|| Live::open(folder)) {
-                Some(Ok(live)) => return Ok(live),
+                Some(Ok(live)) => match live.own().map(|own| own.name.who) {
+                    // To show or renew that certificate would be to pass for the other machine.
+                    Some(Who::Worker(other)) if other != self.asks.machine => {
+                        let message =
+                            "the stored certificate has another name, so this machine must join anew";
+                        self.alarms
+                            .raise(TOPIC, message, &format!("it is that of {other}"));
+                        None
+                    }
+                    _ => return Ok(live),
+                },
                 Some(Err(damage)) => Some(damage),
                 None => None,
             };

@@ -6,7 +6,7 @@ use std::path::Path;
 use rebound_tls::write_private;
 use tracing::warn;
 
-use crate::data_dir::{self, SESSION_FILE};
+use crate::data_dir::{self, SESSION_FILE, SPOOL_FILE};
 use crate::machine::SavedSession;
 
 /// Reads the session of the previous process. `None` if the file is missing or cannot be used.
@@ -14,6 +14,20 @@ pub(super) fn read(dir: &Path) -> Option<SavedSession> {
     data_dir::read(&dir.join(SESSION_FILE), |text| {
         serde_json::from_str(text).map_err(|_| "it holds no session")
     })
+}
+
+/// Deletes session and spool if a worker of another name has left them, as in a machine's image. Only that worker may
+/// report those results. If it is gone, the cluster runs their photos again.
+pub(super) fn drop_foreign(dir: &Path, name: &str) -> io::Result<()> {
+    if read(dir).is_none_or(|kept| kept.is_of(name)) {
+        return Ok(());
+    }
+    warn!("a worker of another name has used this data directory: its session and its spool are dropped");
+    let mut files = [SPOOL_FILE, SESSION_FILE]
+        .into_iter()
+        .map(|file| dir.join(file))
+        .filter(|file| file.exists());
+    files.try_for_each(std::fs::remove_file)
 }
 
 /// Saves the session to disk. A write error is only logged, because it matters only if the agent then crashes: the next

@@ -55,6 +55,13 @@ pub(super) fn send(body: Say) -> Action {
     Action::Send(v1::AgentMessage { body: Some(body) })
 }
 
+impl SavedSession {
+    /// True if the worker had this name, with which its offer begins.
+    pub fn is_of(&self, name: &str) -> bool {
+        self.offer.starts_with(&format!("({name:?},"))
+    }
+}
+
 impl Machine {
     /// Resumes a saved session if the spool holds results, [`SavedSession::ends`] is false, and [`SavedSession::offer`]
     /// is unchanged. Otherwise the worker joins again. Call this before the first input.

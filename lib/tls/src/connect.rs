@@ -16,10 +16,13 @@ use tonic::codegen::{Service, http::Uri};
 use tonic::transport::{Channel, Endpoint, Error};
 
 use crate::live::Live;
+use crate::proxy;
 use crate::stream::Stream;
 
 /// If a name has several addresses, the next one is tried when the others have been silent for this long.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+/// Time limit for connecting through a proxy, which adds round trips and may look up a user first.
+const PROXY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How a process calls servers.
 #[derive(Clone, Debug, Default)]
@@ -45,13 +48,16 @@ impl Security {
 }
 
 /// Connects to a server. If the connection uses TLS and `server` is given, the other end must prove that it is the
-/// server with this id.
+/// server with this id. Obeys `HTTPS_PROXY` and `NO_PROXY`.
 pub async fn connect(
     endpoint: &Endpoint,
     security: &Security,
     server: Option<u64>,
 ) -> Result<Channel, Error> {
-    let security = security.clone();
+    let (mut endpoint, security) = (endpoint.clone(), security.clone());
+    if proxy::for_server(endpoint.uri()).is_some() {
+        endpoint = endpoint.connect_timeout(PROXY_TIMEOUT);
+    }
     endpoint
         .connect_with_connector(Connector { security, server })
         .await
@@ -91,7 +97,10 @@ async fn dial(uri: &Uri, security: &Security, server: Option<u64>) -> io::Result
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let port = uri.port_u16().ok_or_else(no_address)?;
     let tcp = async || {
-        let stream = first_to_answer(lookup_host((host, port)).await?.collect()).await?;
+        let stream = match proxy::for_server(uri) {
+            Some(through) => proxy::tunnel(&through, uri).await?,
+            None => first_to_answer(lookup_host((host, port)).await?.collect()).await?,
+        };
         stream.set_nodelay(true)?;
         io::Result::Ok(stream)
     };

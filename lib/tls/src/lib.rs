@@ -20,6 +20,8 @@ mod files;
 mod invitation;
 mod live;
 mod name;
+#[cfg(feature = "grpc")]
+mod proxy;
 mod stream;
 
 pub use accept::{Proof, Protocol, accept};
@@ -34,4 +36,6 @@ pub use files::write as write_private;
 pub use invitation::{EC2, Invitation, InvitationError};
 pub use live::Live;
 pub use name::{Name, NameError, Role, Who};
+#[cfg(feature = "grpc")]
+pub use proxy::bypass_proxy;
 pub use stream::Stream;

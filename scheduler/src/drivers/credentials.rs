@@ -228,6 +228,7 @@ pub fn enrolled(config: &Config, invitation: &Path) -> Result<(), String> {
     let invitation: Invitation = text.parse().map_err(|error: InvitationError| error.to_string())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
+    rebound_tls::bypass_proxy();
     let enrolled = runtime.block_on(enrol(&invitation, WorkerClaims::default(), ENROL_WITHIN));
     let enrolled = enrolled.map_err(|error| error.to_string())?;
     let own = enrolled.credentials.own().map_err(|error| error.to_string())?;
