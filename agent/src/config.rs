@@ -1,7 +1,6 @@
 //! The agent's settings: flags, environment variables and a TOML file. Flags override environment variables, and these
 //! override the file. [`Options`] is what the user writes, [`Config`] the checked result.
 
-mod memory;
 pub(crate) mod values;
 
 use std::path::{Path, PathBuf};
@@ -432,7 +431,7 @@ impl Options {
             AllowedAddresses::ThisMachine
         };
         let cpus = std::thread::available_parallelism().map_or(1, |cpus| cpus.get() as u32);
-        let memory_mib = self.memory_mib.unwrap_or_else(memory::available_mib);
+        let memory_mib = self.memory_mib.unwrap_or_else(values::memory_mib);
         let named = match (&invitation, self.server.is_empty()) {
             (Some(invitation), true) => &invitation.servers,
             _ => &self.server,

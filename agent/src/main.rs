@@ -127,6 +127,7 @@ fn run(args: RunArgs) -> ExitCode {
             ExitCode::from(GAVE_UP)
         }
         Err(error) => {
+            let error = rebound_alarms::with_remedy(&error);
             error!(%error, "the agent cannot run");
             ExitCode::FAILURE
         }

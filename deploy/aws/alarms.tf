@@ -26,6 +26,16 @@ locals {
         expression = "failures", limit = 0, minutes = 5
         metrics    = tomap({ failures = merge(local.leader, { name = "BackupFailures", stat = "Maximum" }) })
       }
+      needs-attention = {
+        says       = "A limit is 80 % used, settings differ between servers, or something keeps failing. Run `rebound check`."
+        expression = "level", limit = 0, minutes = 10
+        metrics    = tomap({ level = merge(local.leader, { name = "AlarmLevel", stat = "Maximum" }) })
+      }
+      limit-reached = {
+        says       = "A quota, a disk or a memory is full. Run `rebound check`."
+        expression = "level", limit = 1, minutes = 5
+        metrics    = tomap({ level = merge(local.leader, { name = "AlarmLevel", stat = "Maximum" }) })
+      }
       memory-short = {
         says       = "A server uses over 80 % of its memory. Take a larger `server_type`, apply and roll."
         expression = "used", limit = 80, minutes = 10

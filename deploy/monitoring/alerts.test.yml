@@ -257,6 +257,102 @@ tests:
         eval_time: 30m
         exp_alerts: []
 
+  - name: ReboundLimitNear fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="memory",name="bytes of memory",servers="2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundLimitNear
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: warning, name: bytes of memory, servers: '2'}
+            exp_annotations:
+              summary: A quota, a disk or a memory is 80 % used
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundlimitnear
+  - name: ReboundLimitNear stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="full",name="bytes of memory",servers="2"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="b",kind="memory",name="bytes of memory",servers="2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundLimitNear
+        eval_time: 30m
+        exp_alerts: []
+
+  - name: ReboundLimitReached fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="full",name="bytes of memory",servers="2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundLimitReached
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: critical, name: bytes of memory, servers: '2'}
+            exp_annotations:
+              summary: A quota, a disk or a memory has too little room left
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundlimitreached
+  - name: ReboundLimitReached stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="quota",name="bytes of memory",servers="2"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="b",kind="full",name="bytes of memory",servers="2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundLimitReached
+        eval_time: 30m
+        exp_alerts: []
+
+  - name: ReboundSettingsDiffer fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="settings",name="backups.place",servers="1 against 2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundSettingsDiffer
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: warning, name: backups.place, servers: '1 against 2'}
+            exp_annotations:
+              summary: A setting differs between servers
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundsettingsdiffer
+  - name: ReboundSettingsDiffer stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="disk",name="backups.place",servers="1 against 2"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="b",kind="settings",name="backups.place",servers="1 against 2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundSettingsDiffer
+        eval_time: 30m
+        exp_alerts: []
+
+  - name: ReboundFailures fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="failures",name="damaged copies of files",servers="2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundFailures
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: warning, name: damaged copies of files, servers: '2'}
+            exp_annotations:
+              summary: Something keeps failing, or has failed for good
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundfailures
+  - name: ReboundFailures stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="a",kind="settings",name="damaged copies of files",servers="2"}', values: '1x120'}
+      - {series: 'rebound_alarm{job="rebound",cluster="c",instance="b",kind="failures",name="damaged copies of files",servers="2"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundFailures
+        eval_time: 30m
+        exp_alerts: []
+
   - name: ReboundShortage fires
     interval: 1m
     input_series:
@@ -498,7 +594,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: c, place: "s3://b/", severity: critical}
             exp_annotations:
-              summary: A test restore has failed, or a step of the backups keeps failing
+              summary: A place for backups is away or damaged, or a step of the backups fails
               runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundbackupsfail
   - name: ReboundBackupsFail stays quiet
     interval: 1m

@@ -94,6 +94,38 @@ groups:
           summary: The cluster refuses requests
           runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundoverloaded
 
+      - alert: ReboundLimitNear
+        expr: max by (cluster, name, environment, servers) (rebound_alarm{kind=~"quota|disk|memory"} and on (instance) rebound_leader == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A quota, a disk or a memory is 80 % used
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundlimitnear
+
+      - alert: ReboundLimitReached
+        expr: max by (cluster, name, environment, servers) (rebound_alarm{kind="full"} and on (instance) rebound_leader == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A quota, a disk or a memory has too little room left
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundlimitreached
+
+      - alert: ReboundSettingsDiffer
+        expr: max by (cluster, name, environment, servers) (rebound_alarm{kind="settings"} and on (instance) rebound_leader == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A setting differs between servers
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundsettingsdiffer
+
+      - alert: ReboundFailures
+        expr: max by (cluster, name, environment, servers) (rebound_alarm{kind="failures"} and on (instance) rebound_leader == 1)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Something keeps failing, or has failed for good
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundfailures
+
       - alert: ReboundShortage
         expr: max by (cluster) (rebound_short and on (instance) rebound_leader == 1) == 1
         for: 5m
@@ -178,7 +210,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A test restore has failed, or a step of the backups keeps failing
+          summary: A place for backups is away or damaged, or a step of the backups fails
           runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundbackupsfail
 
       - alert: ReboundRollFails

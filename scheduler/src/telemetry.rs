@@ -12,6 +12,7 @@ use rebound_core::codec::fleet::cap_name;
 use rebound_core::plan::{Capped, Uncapped};
 use rebound_core::types::{MicroUsd, ReplicaId, micros};
 use rebound_service::backend::NodeStatus;
+use rebound_service::backend::incidents::{self, Failure};
 use rebound_sqs::reader::Counter;
 
 use crate::config::LoggingConfig;
@@ -225,6 +226,9 @@ pub(crate) fn prices_believed(are: bool) {
 /// Counts a call or a connection that this server refused; `kind` names the reason.
 pub(crate) fn refused(kind: &'static str) {
     counter!("rebound_calls_refused_total", "kind" => kind).increment(1);
+    if matches!(kind, "overloaded" | "connections") {
+        incidents::failed(Failure::Overload);
+    }
 }
 
 /// Counts a refused connection: its process uses the same server id as another process.

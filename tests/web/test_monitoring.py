@@ -112,7 +112,7 @@ class Market:
 
     def check(self, *args: str | Path) -> tuple[int, str]:
         credentials = () if "--credentials" in args else ("--credentials", self.monitor)
-        done = run(REBOUND, "check", *credentials, *args, env=self.env)
+        done = run(REBOUND, "check", "--warning", "disk=off,memory=off", *credentials, *args, env=self.env)
         (line,) = done.stdout.splitlines()
         assert line.startswith(f"REBOUND {['OK', 'WARNING', 'CRITICAL', 'UNKNOWN'][done.returncode]} - ")
         return done.returncode, line

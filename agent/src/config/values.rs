@@ -174,3 +174,9 @@ pub(super) fn checked_folders(folders: Vec<PathBuf>) -> Result<Vec<PathBuf>, Con
         None => Ok(folders),
     }
 }
+
+/// The memory that this process may use, in MiB; 1 GiB if the system says nothing.
+pub(super) fn memory_mib() -> u32 {
+    let least = rebound_memory::limits().iter().map(|limit| limit.max >> 20).min();
+    least.and_then(|mib| u32::try_from(mib).ok()).unwrap_or(1024)
+}

@@ -133,6 +133,16 @@ impl Reminder {
     }
 }
 
+/// An error's text, with the remedy if a folder is read-only: systemd makes it so, and no shell shows that. This goes by
+/// the text, because RocksDB gives no more.
+pub fn with_remedy(error: &dyn Display) -> String {
+    let mut text = error.to_string();
+    if text.contains("Read-only file system") {
+        text += "; mount it for writing, and under systemd add ReadWritePaths=FOLDER with `systemctl edit`";
+    }
+    text
+}
+
 /// Extends a log filter: a level for `program` also holds for this package and for `parts`, unless the filter names
 /// them. Without this, `rebound_agent=debug` would hide the agent's warnings.
 pub fn log_filter(filter: &str, program: &str, parts: &[&str]) -> String {

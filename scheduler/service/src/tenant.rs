@@ -8,7 +8,7 @@ use rebound_core::types::Index;
 use rebound_text::hide_signature;
 
 use crate::authz::{SUBMIT, allow};
-use crate::backend::NodeError;
+use crate::backend::{NodeError, incidents};
 use crate::context::{CallContext, Scope};
 
 impl CallContext {
@@ -54,8 +54,11 @@ impl CallContext {
     }
 
     /// A refusal as the caller may see it. If the cluster is full, a tenant is not told how much work the whole cluster
-    /// holds.
+    /// holds. Notes a lack of room for the alarms first.
     pub(crate) fn node_error(&self, error: NodeError) -> NodeError {
+        if let NodeError::Refused(RequestError::Rejected(why)) = &error {
+            incidents::rejected(self.environment(), why);
+        }
         match error {
             NodeError::Refused(RequestError::Rejected(CommandError::Full { retry_after, .. }))
                 if self.scope() == Scope::Own =>

@@ -3,7 +3,7 @@
 /// One reading of the memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
-    /// What a new process can get without swapping.
+    /// What a new process can get without swapping, and within a container's limit.
     pub available_mib: u64,
     /// What this process holds, without mapped files.
     pub own_mib: u64,
@@ -12,10 +12,11 @@ pub struct Memory {
 impl Memory {
     /// `None` if the system does not say.
     pub fn read() -> Option<Memory> {
-        let machine = std::fs::read_to_string("/proc/meminfo").ok()?;
+        let limits = rebound_memory::limits();
+        let available = limits.iter().map(|one| one.max.saturating_sub(one.used)).min()?;
         let own = std::fs::read_to_string("/proc/self/status").ok()?;
         Some(Memory {
-            available_mib: mib(&machine, "MemAvailable:")?,
+            available_mib: available >> 20,
             own_mib: mib(&own, "RssAnon:").or_else(|| mib(&own, "VmRSS:"))?,
         })
     }

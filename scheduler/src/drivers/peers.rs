@@ -25,6 +25,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::telemetry;
 
+pub mod conditions;
 pub mod digests;
 mod health;
 pub mod roster;
@@ -137,7 +138,7 @@ impl Outbox {
         Some(v1::PeerFrame {
             body: Some(v1::peer_frame::Body::Raft(v1::RaftFrame {
                 messages,
-                digests: Vec::new(),
+                ..Default::default()
             })),
         })
     }
@@ -427,11 +428,18 @@ struct PeerStream {
     beats: bool,
 }
 
-/// A frame without messages: it shows that this server is alive, and carries the latest digests of its state.
-fn keepalive(roster: &Roster) -> v1::PeerFrame {
+/// A frame without messages: it shows that this server is alive, and carries the latest digests of its state. It
+/// also has the server's condition, unless the stream has `told` the same one lately.
+fn keepalive(roster: &Roster, told: &mut (Instant, Option<v1::ServerCondition>)) -> v1::PeerFrame {
+    let own = roster.conditions().of(roster.own());
+    let is_due = own != told.1 || told.0.elapsed() >= conditions::REPEAT_EVERY;
+    if is_due {
+        *told = (Instant::now(), own.clone());
+    }
     let frame = v1::RaftFrame {
         messages: Vec::new(),
         digests: roster.digests().latest(),
+        condition: own.filter(|_| is_due),
     };
     v1::PeerFrame {
         body: Some(v1::peer_frame::Body::Raft(frame)),
@@ -500,13 +508,14 @@ impl PeerStream {
                 status.message().to_owned()
             }
         };
+        let mut told = (Instant::now(), None);
         let mut beats = tokio::time::interval(BEAT);
         beats.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let frame = tokio::select! {
                 done = &mut call => return Err(ended(done)),
                 frame = outbox.frame() => frame,
-                _ = beats.tick(), if self.beats => Some(keepalive(&self.roster)),
+                _ = beats.tick(), if self.beats => Some(keepalive(&self.roster, &mut told)),
             };
             let Some(frame) = frame else { return Ok(()) };
             tokio::select! {

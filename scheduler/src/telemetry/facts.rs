@@ -9,6 +9,7 @@ use rebound_core::command::Sent;
 use rebound_core::event::{Cause, Event, Fact, Verdict};
 use rebound_core::state::Termination;
 use rebound_core::state::visits::REPORT;
+use rebound_service::backend::incidents::{self, Failure};
 
 use super::sentences::{kind, sentence};
 
@@ -19,6 +20,9 @@ pub fn events(events: &[Event], leads: bool) {
         count(&event.fact);
         if leads {
             log(event);
+            if matches!(&event.fact, Fact::DocumentSent { sent, .. } if *sent != Sent::Delivered) {
+                incidents::failed(Failure::Delivery);
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Metrics of the file store and of galleries. The service counts those of galleries itself.
 
 use metrics::{counter, gauge};
+use rebound_service::backend::incidents::{self, Failure};
 
 /// Sets how many bytes this server's folder of files holds.
 pub fn files_bytes(bytes: u64) {
@@ -30,4 +31,10 @@ pub fn files_lost(files: usize) {
 /// Counts a failure of the file store: `full`, `unavailable`, `damaged` or `sweep`.
 pub fn file_failure(kind: &'static str) {
     counter!("rebound_file_failures_total", "kind" => kind).increment(1);
+    match kind {
+        // The limit has an alarm of its own, which ends as soon as there is room.
+        "full" => {}
+        "damaged" => incidents::failed(Failure::DamagedCopy),
+        _ => incidents::failed(Failure::FileStore),
+    }
 }

@@ -130,6 +130,9 @@ pub const GROUPS: &[Group] = groups! {
         Gauge rebound_braked;
         /// 1 while photos will be late and no machine may be bought
         Gauge rebound_short;
+        /// 1 for each limit that is `full`, each `quota`, `disk` or `memory` from 80 % on, `settings` that differ
+        /// between servers, and `failures`. A series goes when its alarm ends
+        Gauge rebound_alarm [kind, name, environment, servers];
     }
 
     /// Every server counts these as it applies the log, also when it catches up. Take the leader's rate, and no sum.

@@ -7,6 +7,7 @@ use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use rebound_core::query::{Share, Usage, Vitals};
 use rebound_core::types::{MicroUsd, ReplicaId};
+use rebound_proto::v1;
 
 /// Most pairs of environment and region with series of their own. The others count under the region `other`.
 const REGION_SERIES_MAX: usize = 2_000;
@@ -20,6 +21,8 @@ pub struct Reading {
     pub others: Vec<ReplicaId>,
     /// Those that this server does not reach.
     pub silent: Vec<ReplicaId>,
+    /// The alarms of all servers that this one hears.
+    pub alarms: Vec<v1::Alarm>,
 }
 
 impl Reading {
@@ -33,6 +36,7 @@ impl Reading {
             super::list::describe();
             self.cluster();
             self.environments();
+            self.alarms.iter().for_each(add_alarm);
         });
         recorder.handle().render()
     }
@@ -99,6 +103,17 @@ impl Reading {
 /// Prometheus takes an empty label for none at all.
 fn region_label(region: &str) -> String {
     if region.is_empty() { "none" } else { region }.to_owned()
+}
+
+fn add_alarm(alarm: &v1::Alarm) {
+    let kind = alarm.kind().as_str_name().trim_start_matches("KIND_");
+    let labels = [
+        ("kind", kind.to_lowercase()),
+        ("name", alarm.name.clone()),
+        ("environment", alarm.environment.clone()),
+        ("servers", alarm.servers.clone()),
+    ];
+    gauge!("rebound_alarm", &labels).set(1.0);
 }
 
 fn add_usage(environment: &str, region: &str, usage: &Usage) {

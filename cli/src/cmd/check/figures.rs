@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use rebound_console::output::{duration, parse_duration};
 use rebound_proto::v1::VitalsReply;
+use rebound_proto::v1::alarm::Kind;
 
 /// A plugin's states, with their exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,13 +71,19 @@ struct Figure {
 }
 
 const DAY: f64 = 86_400.0;
+/// How many of the servers' alarms the line names.
+const ALARMS_NAMED: usize = 12;
+
+fn alarms(vitals: &VitalsReply, kind: Kind) -> f64 {
+    vitals.alarms.iter().filter(|one| one.kind() == kind).count() as f64
+}
 
 fn millionths(value: u64) -> f64 {
     value as f64 / 1e6
 }
 
 #[rustfmt::skip]
-const FIGURES: [Figure; 21] = [
+const FIGURES: [Figure; 27] = [
     Figure { name: "silent_servers", unit: "", limits: [Above(0.0), Off], words: "silent servers: {}",
         value: |v| Some(v.silent_servers.len() as f64) },
     Figure { name: "late", unit: "", limits: [Above(0.0), Above(1_000.0)], words: "late photos: {}",
@@ -119,6 +126,18 @@ const FIGURES: [Figure; 21] = [
         value: |v| v.token_left_us.map(millionths) },
     Figure { name: "lost", unit: "", limits: [Off, Above(0.0)], words: "lost files and damaged documents: {}",
         value: |v| Some(v.lost as f64) },
+    Figure { name: "full", unit: "", limits: [Off, Above(0.0)], words: "limits that are reached: {}",
+        value: |v| Some(alarms(v, Kind::Full)) },
+    Figure { name: "quota", unit: "", limits: [Above(0.0), Off], words: "quotas above 80 %: {}",
+        value: |v| Some(alarms(v, Kind::Quota)) },
+    Figure { name: "disk", unit: "", limits: [Above(0.0), Off], words: "disks above 80 %: {}",
+        value: |v| Some(alarms(v, Kind::Disk)) },
+    Figure { name: "memory", unit: "", limits: [Above(0.0), Off], words: "servers above 80 % of their memory: {}",
+        value: |v| Some(alarms(v, Kind::Memory)) },
+    Figure { name: "settings", unit: "", limits: [Above(0.0), Off], words: "settings that differ: {}",
+        value: |v| Some(alarms(v, Kind::Settings)) },
+    Figure { name: "failures", unit: "", limits: [Above(0.0), Off], words: "kinds of failures: {}",
+        value: |v| Some(alarms(v, Kind::Failures)) },
 ];
 
 /// A limit that the user has set for a figure.
@@ -210,7 +229,8 @@ pub fn judge(vitals: &VitalsReply, warning: &[Threshold], critical: &[Threshold]
         .backup_failures
         .first()
         .into_iter()
-        .chain(vitals.losses.first());
+        .chain(vitals.losses.first())
+        .chain(vitals.alarms.iter().take(ALARMS_NAMED).map(|one| &one.text));
     parts.extend(causes.map(|why| why.replace(['|', '\n'], " ")));
     parts.push(format!(
         "server {} leads, {} of {} answer; workers: {}, waiting photos: {}",

@@ -6,6 +6,7 @@ pub mod audit;
 pub(crate) mod builds;
 pub(crate) mod environments;
 pub(crate) mod ids;
+pub(crate) mod limit_use;
 pub(crate) mod members;
 pub(crate) mod outages;
 pub(crate) mod places;

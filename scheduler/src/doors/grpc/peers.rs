@@ -439,6 +439,9 @@ impl Peers for PeerService {
                 self.roster
                     .judge(&self.roster.digests().record_peer(caller.id, &frame.digests));
             }
+            if let Some(condition) = frame.condition {
+                self.roster.conditions().record(caller.id, condition);
+            }
             for message in frame.messages {
                 // Waiting here slows the sender down, first through the connection's flow control and then through its
                 // queue, so that nothing grows without bound.

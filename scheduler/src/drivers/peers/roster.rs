@@ -16,6 +16,7 @@ use rebound_service::backend::wall_us;
 use rebound_tls::Security;
 use tokio::sync::watch;
 
+use super::conditions::Conditions;
 use super::digests::{Compared, Digests};
 use crate::telemetry;
 
@@ -38,6 +39,7 @@ pub struct Roster {
     outgrown: AtomicBool,
     diverged: AtomicBool,
     digests: Digests,
+    conditions: Conditions,
     inner: Mutex<Inner>,
     changes: watch::Sender<u64>,
     dismissed: watch::Sender<Option<String>>,
@@ -94,6 +96,7 @@ impl Roster {
             outgrown: AtomicBool::new(false),
             diverged: AtomicBool::new(false),
             digests: Digests::default(),
+            conditions: Conditions::default(),
             inner: Mutex::new(inner),
             changes: watch::Sender::new(0),
             dismissed: watch::Sender::new(None),
@@ -334,6 +337,11 @@ impl Roster {
     /// Digests of the state of this server and of the others.
     pub fn digests(&self) -> &Digests {
         &self.digests
+    }
+
+    /// The alarms and the settings of all servers.
+    pub fn conditions(&self) -> &Conditions {
+        &self.conditions
     }
 
     /// Reports the result of a comparison. If a majority of the voters agree on a state that this server does not have,

@@ -4,33 +4,53 @@
 
 use std::path::{Path, PathBuf};
 
-/// What is assumed if the system says nothing, in MiB.
-const UNKNOWN_MIB: u32 = 1024;
-
 /// The files in which a cgroup of version 2 or 1 has a limit, in bytes.
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 
-/// The memory of this process, in MiB.
-pub(super) fn available_mib() -> u32 {
-    least_mib(|path| std::fs::read_to_string(path).unwrap_or_default())
+/// The memory of the machine or of a cgroup, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// What all processes under the limit hold, without cached files, which Linux drops when it needs room.
+    pub used: u64,
+    pub max: u64,
 }
 
-/// The least of the machine's memory and all limits. `read` gives a file's text, which is empty if there is none.
-fn least_mib(read: impl Fn(&Path) -> String) -> u32 {
+/// All limits that hold for this process. Empty if the system says nothing.
+pub fn limits() -> Vec<Limit> {
+    read_limits(|path| std::fs::read_to_string(path).unwrap_or_default())
+}
+
+/// `read` gives a file's text, which is empty if there is none.
+fn read_limits(read: impl Fn(&Path) -> String) -> Vec<Limit> {
     let [info, groups, mounts] =
         ["/proc/meminfo", "/proc/self/cgroup", "/proc/self/mountinfo"].map(|path| read(Path::new(path)));
-    let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let total_kib = total.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
-    let folders = mounts
+    let machine = field(&info, "MemTotal:").map(|kib| Limit {
+        used: kib.saturating_sub(field(&info, "MemAvailable:").unwrap_or(kib)) * 1024,
+        max: kib * 1024,
+    });
+    let folders = mounts.lines().filter_map(|mount| own_folders(mount, &groups));
+    let cgroups = folders.flatten().filter_map(|folder| {
+        let number = |name: &str| read(&folder.join(name)).trim().parse::<u64>().ok();
+        let max = LIMIT_FILES.into_iter().filter_map(number).min()?;
+        let held = number("memory.current").or_else(|| number("memory.usage_in_bytes"));
+        let stat = read(&folder.join("memory.stat"));
+        // In version 1, only the totals count the cgroups below.
+        let part = |name: &str| field(&stat, &format!("total_{name}")).or_else(|| field(&stat, name));
+        let cached = ["active_file", "inactive_file", "slab_reclaimable"]
+            .into_iter()
+            .filter_map(part);
+        let used = held.unwrap_or(0).saturating_sub(cached.sum());
+        Some(Limit { used, max })
+    });
+    cgroups.chain(machine).collect()
+}
+
+/// The number in the line that begins with this word.
+fn field(text: &str, name: &str) -> Option<u64> {
+    let rest = text
         .lines()
-        .filter_map(|mount| own_folders(mount, &groups))
-        .flatten();
-    let files = folders.flat_map(|folder| LIMIT_FILES.map(|name| folder.join(name)));
-    let limits = files.filter_map(|file| read(&file).trim().parse::<u64>().ok());
-    let least = limits.chain(total_kib.map(|kib| kib.saturating_mul(1024))).min();
-    least
-        .and_then(|bytes| u32::try_from(bytes >> 20).ok())
-        .unwrap_or(UNKNOWN_MIB)
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 /// If this line of `mountinfo` is about cgroups that limit memory: the folders of this process's cgroup and of those
@@ -62,8 +82,13 @@ mod tests {
 
     const V2: &str = "30 24 0:26 / /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw,nsdelegate";
 
-    fn mib(groups: &str, mounts: &str, limits: &[(&str, &str)]) -> u32 {
-        least_mib(|path| {
+    fn mib(groups: &str, mounts: &str, limits: &[(&str, &str)]) -> u64 {
+        let all = found(groups, mounts, limits);
+        all.iter().map(|limit| limit.max >> 20).min().unwrap()
+    }
+
+    fn found(groups: &str, mounts: &str, limits: &[(&str, &str)]) -> Vec<Limit> {
+        read_limits(|path| {
             let limit = || {
                 limits
                     .iter()
@@ -88,6 +113,17 @@ mod tests {
             ("pods/b/memory.max", "1048576\n"),
         ];
         assert_eq!(mib("0::/pods/a/agent\n", V2, &nested), 2048);
+    }
+
+    #[test]
+    fn cached_files_do_not_count_as_used() {
+        let stat = "anon 600\ninactive_file 300\nactive_file 90\n";
+        let files = [
+            ("memory.max", "1000\n"),
+            ("memory.current", "990\n"),
+            ("memory.stat", stat),
+        ];
+        assert_eq!(found("0::/\n", V2, &files)[0], Limit { used: 600, max: 1000 });
     }
 
     #[test]

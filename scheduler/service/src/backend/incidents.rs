@@ -1,0 +1,126 @@
+//! Recent refusals and failures, from which the server makes alarms. Like metrics, they belong to the process.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rebound_core::reply::CommandError;
+use rebound_core::state::LimitUse;
+
+/// An incident is forgotten when it has not happened for this long. Each failed step is repeated sooner.
+const REMEMBERED: Duration = Duration::from_secs(15 * 60);
+
+static INCIDENTS: Mutex<Incidents> = Mutex::new(Incidents::new());
+
+/// A failure that leaves no trace in the state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Failure {
+    DamagedCopy,
+    Delivery,
+    Facts,
+    FileStore,
+    Overload,
+}
+
+impl Failure {
+    /// Its name in alarms, and how many raise one. A failover or a burst may cause a few of some.
+    fn alarm(self) -> (&'static str, u64) {
+        match self {
+            Failure::DamagedCopy => ("damaged copies of files", 1),
+            Failure::Delivery => ("reports whose delivery was given up", 1),
+            Failure::Facts => ("failures to keep head office's facts", 3),
+            Failure::FileStore => ("failed calls and sweeps of the file store", 10),
+            Failure::Overload => ("calls and connections refused under overload", 100),
+        }
+    }
+}
+
+/// The incidents that are remembered, each with the time when it last happened.
+#[derive(Clone)]
+pub struct Incidents {
+    /// By limit and environment: the room that the last refused request needed.
+    refusals: BTreeMap<(&'static str, String), (Instant, u64)>,
+    /// How often each has happened.
+    failures: BTreeMap<Failure, (Instant, u64)>,
+}
+
+impl Incidents {
+    const fn new() -> Incidents {
+        Incidents {
+            refusals: BTreeMap::new(),
+            failures: BTreeMap::new(),
+        }
+    }
+
+    /// The room that the last request needed which this limit refused; 0 if it has refused none.
+    pub fn needed(&self, limit: &LimitUse) -> u64 {
+        let refusal = self.refusals.get(&(limit.what, limit.environment.clone()));
+        refusal.map_or(0, |(_, needed)| *needed)
+    }
+
+    /// Name and number of the failures that call for an alarm.
+    pub fn failures(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.failures.iter().filter_map(|(failure, (_, times))| {
+            let (name, least) = failure.alarm();
+            (*times >= least).then_some((name, *times))
+        })
+    }
+
+    fn count(&mut self, failure: Failure, now: Instant) {
+        let (at, times) = self.failures.entry(failure).or_insert((now, 0));
+        (*at, *times) = (now, *times + 1);
+    }
+
+    fn expire(&mut self, now: Instant) {
+        self.refusals.retain(|_, (at, _)| now < *at + REMEMBERED);
+        self.failures.retain(|_, (at, _)| now < *at + REMEMBERED);
+    }
+}
+
+fn lock() -> MutexGuard<'static, Incidents> {
+    INCIDENTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Forgets old incidents, and returns the others.
+pub fn recent() -> Incidents {
+    let mut all = lock();
+    all.expire(Instant::now());
+    all.clone()
+}
+
+/// Notes a failure.
+pub fn failed(failure: Failure) {
+    lock().count(failure, Instant::now());
+}
+
+/// Notes that a request was refused which `needed` this much room. `what` and `environment` are as in [`LimitUse`].
+pub fn refused(what: &'static str, environment: &str, needed: u64) {
+    let key = (what, environment.to_owned());
+    lock().refusals.insert(key, (Instant::now(), needed));
+}
+
+/// Notes an error of a caller in `environment`, if a lack of room caused it.
+pub fn rejected(environment: &str, error: &CommandError) {
+    match *error {
+        CommandError::Quota { what, more, .. } => refused(what, environment, more),
+        CommandError::Full { what, more, .. } => refused(what, "", more),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_that_repeats_raises_an_alarm_until_it_stays_away() {
+        let (mut all, begun) = (Incidents::new(), Instant::now());
+        let alarms_at = |minutes: u64| {
+            let now = begun + Duration::from_secs(60 * minutes);
+            all.expire(now);
+            all.count(Failure::Facts, now);
+            all.failures().count()
+        };
+        assert_eq!([0, 10, 20, 34, 49].map(alarms_at), [0, 0, 1, 1, 0]);
+    }
+}

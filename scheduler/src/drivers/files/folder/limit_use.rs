@@ -1,0 +1,54 @@
+//! How near the folder is to refusing uploads, which it refuses first.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use rebound_core::state::LimitUse;
+use rebound_service::backend::{FileError, incidents};
+
+use super::{FREE_BYTES_MIN, Folder, Received, UPLOADS_PERCENT};
+use crate::drivers::disk;
+
+const ALL: &str = "bytes that files.quota_mib allows for uploads";
+const OWN: &str = "bytes that files.environment_quota_mib allows for uploads";
+const DATA_DISK: &str = "bytes on the disk of data_dir";
+const FILES_DISK: &str = "bytes on the disk of the folder files";
+
+impl Folder {
+    /// The use of the folder's quotas.
+    pub fn quota_use(&self) -> Vec<LimitUse> {
+        let max = |mib: u64| (mib << 20) * UPLOADS_PERCENT / 100;
+        let (used, own_max) = (self.used(), max(self.config.environment_quota_mib));
+        let all = LimitUse::new(ALL, "", used.values().sum(), max(self.config.quota_mib));
+        let own = used
+            .iter()
+            .map(|(name, bytes)| LimitUse::new(OWN, name, *bytes, own_max));
+        own.chain([all]).collect()
+    }
+
+    /// The use of the data directory's disk, and of the folder's if that is another. Blocks.
+    pub fn disk_use(&self) -> Vec<LimitUse> {
+        let data_dir = self.root.parent().unwrap_or(&self.root);
+        let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
+        let other = (device(&self.root) != device(data_dir)).then_some((FILES_DISK, self.root.as_path()));
+        let disks = other.into_iter().chain([(DATA_DISK, data_dir)]);
+        let uses = disks.filter_map(|(what, path)| {
+            let (used, free) = disk::used_and_free(path).ok()?;
+            let max = used.saturating_add(free).saturating_sub(2 * FREE_BYTES_MIN);
+            Some(LimitUse::new(what, "", used, max))
+        });
+        uses.collect()
+    }
+}
+
+impl Received {
+    /// Notes that `more` bytes of this file were refused. Each limit without room for them then counts as full.
+    pub(super) fn note_refusal(&self, why: &FileError, more: usize) {
+        if matches!(why, FileError::Full(_)) {
+            let own = self.name.environment.as_str();
+            for (what, environment) in [(OWN, own), (ALL, ""), (DATA_DISK, ""), (FILES_DISK, "")] {
+                incidents::refused(what, environment, self.counted + more as u64);
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! What servers tell each other of themselves: their alarms, and digests of the settings that must be equal.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rebound_core::types::ReplicaId;
+use rebound_proto::v1;
+use rebound_proto::v1::alarm::Kind;
+
+/// A server sends its condition when it changes, and else this often.
+pub const REPEAT_EVERY: Duration = Duration::from_secs(10);
+/// A condition counts for this long. Its server is then gone, or runs a build that sends none.
+const COUNTS_FOR: Duration = Duration::from_secs(25);
+
+/// The last condition of each server, with this server's own.
+#[derive(Default)]
+pub struct Conditions(Mutex<BTreeMap<ReplicaId, (Instant, v1::ServerCondition)>>);
+
+impl Conditions {
+    /// Replaces a server's condition.
+    pub fn record(&self, server: ReplicaId, condition: v1::ServerCondition) {
+        self.current().insert(server, (Instant::now(), condition));
+    }
+
+    /// A server's condition, if it still counts.
+    pub fn of(&self, server: ReplicaId) -> Option<v1::ServerCondition> {
+        self.current().get(&server).map(|(_, one)| one.clone())
+    }
+
+    /// The alarms of all servers, and one for each setting that differs. The worst come first.
+    pub fn alarms(&self) -> Vec<v1::Alarm> {
+        let all = self.current();
+        let mut alarms = Vec::new();
+        let mut settings: BTreeMap<&str, BTreeMap<&str, Vec<String>>> = BTreeMap::new();
+        for (server, (_, condition)) in all.iter() {
+            alarms.extend_from_slice(&condition.alarms);
+            for setting in &condition.settings {
+                let values = settings.entry(&setting.name).or_default();
+                values
+                    .entry(&setting.digest)
+                    .or_default()
+                    .push(server.0.to_string());
+            }
+        }
+        for (name, values) in settings.into_iter().filter(|(_, values)| values.len() > 1) {
+            let mut groups: Vec<String> = values.values().map(|servers| servers.join(", ")).collect();
+            groups.sort();
+            let servers = groups.join(" against ");
+            alarms.push(v1::Alarm {
+                kind: Kind::Settings.into(),
+                name: name.to_owned(),
+                environment: String::new(),
+                text: format!("{name} differs: servers {servers}"),
+                servers,
+            });
+        }
+        // Each server reports the limits of the state, but only one may have seen a refusal.
+        let subject = |one: &v1::Alarm| (one.name.clone(), one.environment.clone(), one.servers.clone());
+        alarms.sort_by_cached_key(|one| (subject(one), one.kind));
+        alarms.dedup_by(|one, other| subject(one) == subject(other));
+        alarms.sort_by_key(|one| one.kind);
+        alarms
+    }
+
+    fn current(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, (Instant, v1::ServerCondition)>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, (at, _)| at.elapsed() < COUNTS_FOR);
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_that_an_older_server_does_not_know_is_compared_among_the_others() {
+        let conditions = Conditions::default();
+        let tell = |server, digest: Option<&str>| {
+            let setting = digest.map(|digest| v1::SettingDigest {
+                name: "sleep".into(),
+                digest: digest.into(),
+            });
+            let (settings, alarms) = (Vec::from_iter(setting), Vec::new());
+            conditions.record(ReplicaId(server), v1::ServerCondition { settings, alarms });
+            Vec::from_iter(conditions.alarms().into_iter().map(|one| one.text))
+        };
+        assert!(tell(1, Some("b")).is_empty() && tell(2, None).is_empty());
+        assert_eq!(tell(3, Some("a")), ["sleep differs: servers 1 against 3"]);
+        assert!(tell(3, Some("b")).is_empty());
+    }
+}
