@@ -3,11 +3,12 @@
 import os
 import platform
 import re
+import shutil
 import subprocess
 import sys
 
 import pytest
-from harness import ROOT
+from harness import PROGRAMS, ROOT, need
 
 
 @pytest.mark.parametrize(
@@ -80,3 +81,14 @@ def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path, ki
     assert (large / "describer.onnx").read_text() == "shelf-large"
     refused = package("--with", tmp_path / "missing")
     assert refused.returncode == 1 and "rebound-agent fetch shelf-large" in refused.stderr
+
+
+@pytest.mark.extra
+def test_the_manuals_lines_work_with_the_package_and_its_units(tmp_path):
+    alone = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    need("namespaces", shutil.which("ip") and subprocess.call([*alone, "true"]) == 0, "run as root, with ip")
+    need("age", shutil.which("age"), "install the package age")
+    package = ["bash", ROOT / "deploy/package.sh", "--for-tests", PROGRAMS, tmp_path]
+    archive = subprocess.check_output(package, text=True).split()[0]
+    subprocess.run([*alone, sys.executable, ROOT / "tests/aws/installed.py", tmp_path, archive], check=True)
+    shutil.rmtree(tmp_path)
