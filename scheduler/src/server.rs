@@ -74,6 +74,7 @@ pub struct RunningServer {
     handle: Handle,
     control: mpsc::UnboundedSender<Control>,
     roster: Arc<Roster>,
+    sources: backups::Sources,
     /// Tells load balancers that the server is about to stop, and how long they need to notice.
     drain: (watch::Sender<bool>, Duration),
     stop: watch::Sender<bool>,
@@ -171,13 +172,14 @@ impl Server {
             config: config.clone(),
             node: service.node.clone(),
             host: service.host.clone(),
+            documents: service.documents.clone(),
             disk: Arc::downgrade(&disk),
             files,
             usage: shelf.clone(),
             places: Arc::new(backups::ConfiguredPlaces(config.clone())),
             health: backups.clone(),
         };
-        tokio::spawn(run_duties(shelf.clone(), sources, handle.watch_leader()));
+        tokio::spawn(run_duties(shelf.clone(), sources.clone(), handle.watch_leader()));
         tokio::spawn(shelf.make_reports(ordered));
         let samples = Samples::new(&config.data_dir, &peers);
         tokio::spawn(service.sample_map(samples, handle.watch_leader()));
@@ -270,6 +272,7 @@ impl Server {
             handle,
             control,
             roster,
+            sources,
             drain: (drain, Duration::from_secs(config.web.drain_s.into())),
             stop,
             node,
@@ -316,8 +319,9 @@ impl RunningServer {
     }
 
     /// Stops the server in this order: hands leadership to another server, ends the agents' streams, makes all queued
-    /// writes durable, closes the listeners, and releases the data directory.
+    /// writes durable, closes the listeners, copies the rest to the backups, and releases the data directory.
     pub async fn stop(mut self) {
+        let last_round = backups::LastRound::prepare(self.sources).await;
         drop(self.handle);
         // Keep the listeners for peers and clients open until another server leads.
         let _ = self.control.send(Control::Stop);
@@ -332,6 +336,10 @@ impl RunningServer {
             }
         }
         let _ = tokio::task::spawn_blocking(move || self.writer.join()).await;
+        // The digest of a state that differs would spoil the backups.
+        if let Some(round) = last_round.filter(|_| !self.roster.is_diverged()) {
+            round.run().await;
+        }
         if tokio::time::timeout(CLOSE_TIMEOUT, self.closed).await.is_err() {
             tracing::warn!("the store is not closed after {CLOSE_TIMEOUT:?}");
         }

@@ -25,16 +25,25 @@ pub use objects::Content;
 
 /// How long a presigned URL is valid; the request must begin in this time.
 const GOOD_FOR: Duration = Duration::from_secs(300);
-/// Time limit of a request that sends a large object. The largest, 256 MiB, then needs 4 Mbit/s.
-const UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time limit for sending an empty object.
+const UPLOAD_TIMEOUT_MIN: Duration = Duration::from_secs(20);
+/// The limit grows by a second for this many bytes.
+const UPLOAD_BYTES_PER_S: u64 = 128 * 1024;
+/// It grows no further. The largest object, 256 MiB, then needs 4 Mbit/s.
+const UPLOAD_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of S3 buckets whose region is cached.
 const BUCKETS_MAX: usize = 1_024;
 /// The response header in which S3 names a bucket's region when a request went to another region.
 pub const REGION_HEADER: &str = "x-amz-bucket-region";
 
-/// Settings for a request that sends a large object. The usual time limit includes sending it.
-fn for_upload() -> aws_sdk_s3::config::Builder {
-    let timeouts = TimeoutConfig::builder().operation_timeout(UPLOAD_TIMEOUT);
+/// Time limit for sending an object of this size.
+pub fn upload_timeout(bytes: u64) -> Duration {
+    UPLOAD_TIMEOUT_MAX.min(UPLOAD_TIMEOUT_MIN + Duration::from_secs(bytes / UPLOAD_BYTES_PER_S))
+}
+
+/// Settings for a request that sends an object of this size.
+fn for_upload(bytes: u64) -> aws_sdk_s3::config::Builder {
+    let timeouts = TimeoutConfig::builder().operation_timeout(upload_timeout(bytes));
     aws_sdk_s3::Config::builder().timeout_config(timeouts.build())
 }
 
@@ -181,14 +190,7 @@ impl Buckets {
 
     /// Writes an object, whether or not it exists.
     pub async fn replace(&self, bucket: &str, key: &str, body: &[u8]) -> Result<(), String> {
-        let put = |client: Client| {
-            let request = client.put_object().bucket(bucket).key(key);
-            request.body(ByteStream::from(body.to_vec())).send()
-        };
-        self.send(bucket, put)
-            .await
-            .map(drop)
-            .map_err(|error| chain(&error))
+        self.write(bucket, key, Bytes::copy_from_slice(body)).await
     }
 
     /// Stores the region that S3 named for a bucket, so that later requests go there.

@@ -1,17 +1,17 @@
 //! Settings of automatic backups.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rebound_core::policy::is_region;
 use serde::{Deserialize, Serialize};
 
-use super::files::parse_bucket;
+use super::files::{DAY_S, SCRUB_EVERY_S_MAX, parse_bucket, scrub_every};
 
 /// Most places. Each costs the leader a reading of its whole state a day.
 const PLACES_MAX: usize = 32;
 /// Longest time that backups may be kept, in days.
 const KEEP_DAYS_MAX: u64 = 3_660;
-const DAY_S: u64 = 86_400;
 
 /// Where and how often the leader saves backups. All servers need the same settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,10 @@ pub struct BackupsConfig {
     pub full_every_s: u64,
     /// Seconds between two test restores.
     pub test_every_s: u64,
+    /// Seconds between two scrubs, which read all files of a place. The state is read 24 times as often, and at least
+    /// each day. Default: a day in a folder, 30 days in S3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scrub_every_s: Option<u64>,
     /// Each place gets all backups. Without one, the cluster saves none by itself.
     pub place: Vec<PlaceConfig>,
 }
@@ -52,6 +56,9 @@ pub struct PlaceConfig {
     /// A key of KMS in the bucket's region. The cluster then makes a key for this place, and keeps it there under that one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kms_key: Option<String>,
+    /// The bucket refuses to replace or delete objects, for ever or for a time. Default: `false`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub write_once: bool,
 }
 
 impl Default for BackupsConfig {
@@ -63,6 +70,7 @@ impl Default for BackupsConfig {
             log_every_s: 50,
             full_every_s: DAY_S,
             test_every_s: 7 * DAY_S,
+            scrub_every_s: None,
             place: Vec::new(),
         }
     }
@@ -79,6 +87,16 @@ impl BackupsConfig {
         !self.place.is_empty()
     }
 
+    /// The time between two scrubs of a place's files.
+    pub fn scrub_every(&self, place: &PlaceConfig) -> Duration {
+        scrub_every(self.scrub_every_s, place.bucket().is_some())
+    }
+
+    /// The time after which the pieces of a place's newest state are read again.
+    pub fn reread_every(&self, place: &PlaceConfig) -> Duration {
+        Duration::from_secs((self.scrub_every(place).as_secs() / 24).clamp(1, DAY_S))
+    }
+
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         let fault = |field: &str, why: &str| Err((format!("backups.{field}"), why.to_owned()));
         for (field, value, least, most) in [
@@ -86,6 +104,12 @@ impl BackupsConfig {
             ("log_every_s", self.log_every_s, 1, 3_600),
             ("full_every_s", self.full_every_s, 1, 31 * DAY_S),
             ("test_every_s", self.test_every_s, 1, 366 * DAY_S),
+            (
+                "scrub_every_s",
+                self.scrub_every_s.unwrap_or(DAY_S),
+                1,
+                SCRUB_EVERY_S_MAX,
+            ),
         ] {
             if !(least..=most).contains(&value) {
                 return fault(field, &format!("must be {least} to {most}"));

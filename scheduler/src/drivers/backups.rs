@@ -12,22 +12,26 @@
 //! | `HISTORY/files/…`, `HISTORY/~uploads/…` | the file store |
 //! | `HISTORY/lists/…` | which files must be there, and which have left the store; see [`FileList`] |
 //! | `HISTORY/authority` | the certificate authority |
+//! | `HISTORY/identity-NUMBER` | nothing: the cluster knows the place by this name |
+//! | `HISTORY/versions/…` | in a write-once place: the head, the lists and the authority |
 //!
 //! All but the key, the head and the lists are *pieces*: compressed with zstd, and then encrypted with age.
 
 mod cipher;
 mod files;
+mod folder;
 mod history;
 mod keys;
 mod layout;
 mod place;
 mod restore;
 mod storage;
+mod versions;
 
 pub use cipher::Cipher;
 pub use files::FileList;
 pub use history::{History, Summary, summaries};
-pub use keys::{KEY, Sealer};
+pub use keys::{KEY, Opener, Sealer};
 pub use layout::{AUTHORITY, Full, HEAD, Head, Listing, PIECE_BYTES, Segment, Test, TestOutcome};
 pub use place::Place;
 pub use restore::{Authority, Recovery, Source, Until, restore, verify};

@@ -24,11 +24,13 @@ use crate::telemetry;
 mod backup;
 mod bucket;
 mod configured;
+pub mod damage;
 mod folder;
 mod holder;
 mod losses;
 mod parts;
 mod peer;
+pub mod scrub;
 pub mod sweep;
 pub mod uploads;
 mod verified;
@@ -53,12 +55,14 @@ pub struct Files(Arc<Shared>);
 struct Shared {
     holders: Box<dyn Holders>,
     lost: Mutex<losses::Lost>,
+    /// Files that holders list and cannot read, each with the reason.
+    unreadable: Mutex<scrub::Faults>,
     /// Files that nothing refers to, each with the time from which it may be deleted. Held while files are deleted.
     unused: tokio::sync::Mutex<BTreeMap<Name, Instant>>,
     /// Asks for a sweep soon.
     wake: Notify,
     puts: AtomicU64,
-    /// Tells backups of each stored file, except for uploaded photos.
+    /// Tells backups of each stored file, but of an uploaded photo only when it is put back.
     stored: broadcast::Sender<Name>,
     /// How often this server has found that an uploaded photo lacks a copy, or has one too many.
     upload_mishaps: AtomicU64,
@@ -69,6 +73,7 @@ impl Files {
         Files(Arc::new(Shared {
             holders: Box::new(holders),
             lost: Mutex::default(),
+            unreadable: Mutex::default(),
             unused: Default::default(),
             wake: Notify::new(),
             puts: AtomicU64::new(0),
@@ -80,6 +85,7 @@ impl Files {
     /// Leaves the sweeps and their alarms to the next leader.
     pub async fn stop_leading(&self) {
         self.0.unused.lock().await.clear();
+        self.set_unreadable(BTreeMap::new());
         self.set_lost(|_| true, BTreeMap::new());
         telemetry::files_lack_copies(Some(0));
         telemetry::uploads_lack_copies(Some(0));
@@ -226,8 +232,12 @@ impl Files {
 #[tonic::async_trait]
 impl FileStore for Files {
     fn losses(&self, max: usize) -> (usize, Vec<String>) {
-        let lost = self.lost();
-        (lost.len(), lost.iter().take(max).map(losses::sentence).collect())
+        let (lost, unreadable) = (self.lost(), self.unreadable());
+        let all = lost
+            .iter()
+            .map(losses::sentence)
+            .chain(unreadable.values().cloned());
+        (lost.len() + unreadable.len(), all.take(max).collect())
     }
 
     fn puts(&self) -> u64 {
@@ -239,7 +249,26 @@ impl FileStore for Files {
         let stored = self.store(name, parts, None).await;
         self.0.puts.fetch_add(1, Ordering::Relaxed);
         self.announce(name.clone());
-        stored.inspect_err(|why| failed("put", name, why))
+        stored.inspect_err(|why| failed("put", name, why))?;
+        self.end_loss(name);
+        Ok(())
+    }
+
+    async fn put_back(&self, name: &Name, content: Bytes) -> Result<(), FileError> {
+        let mut others = self.holders();
+        let first = others.remove(0);
+        first.replace(name, parts::of_bytes(content.clone())).await?;
+        let mut copies = Vec::new();
+        for other in &others {
+            copies.push(copy(&*first, &**other, name, Some(content.clone())));
+        }
+        // The sweep makes the copies that fail here, and deletes the file if the state has given it up meanwhile.
+        join_all(copies).await;
+        self.sweep_soon(name);
+        self.end_loss(name);
+        self.announce(name.clone());
+        tracing::warn!(file = name.path(), "a lost file is put back");
+        Ok(())
     }
 
     async fn put_for_client(&self, name: &Name, parts: Parts) -> Result<(), FileError> {

@@ -7,7 +7,7 @@ use rebound_shelf_service::ShelfService;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::drivers::files::{sweep, uploads};
+use crate::drivers::files::{damage, sweep, uploads};
 use crate::tasks::backups::{self, Sources};
 
 /// Keeps facts, daily reports, files and backups whenever this server leads. Runs until the node has ended, which drops
@@ -36,10 +36,17 @@ pub async fn run_duties(
             duties.spawn(async move { sweep::lead(&own.files, &*own.usage).await });
             let own = server.clone();
             duties.spawn(async move { uploads::lead(&own.files, &*own.usage).await });
-            if server.health.is_on() {
-                let own = server.clone();
-                duties.spawn(async move { backups::lead(&own).await });
-            }
+            let every = server.config.files.scrub_every();
+            duties.spawn(damage::lead(
+                server.files.clone(),
+                server.documents.clone(),
+                every,
+            ));
+            let own = server.clone();
+            duties.spawn(async move { backups::lead(&own).await });
+        } else if server.health.is_on() {
+            let own = server.clone();
+            duties.spawn(async move { backups::follow(&own).await });
         }
         if leader.changed().await.is_err() {
             return;

@@ -1,8 +1,9 @@
 //! Automatic backups: what the leader does for each place. Start with [`lead`]; `drivers::backups` has the format.
 //!
-//! Each place has a [`Copier`] of its own, so one that is away delays no other. A copier does three things side by side:
-//! it copies the log, it copies [`files`], and it makes, expires and tests [`full`] backups. All that it must remember
-//! is in the place, so a new leader goes on where the old one stopped.
+//! Each place has a [`Copier`] of its own, so one that is away delays no other. Side by side, a copier copies the log
+//! and the [`files`], makes, expires and tests [`full`] backups, and [`mend`]s the place and the store from each other.
+//! How far it has got is in the place, so a new leader goes on where the old one stopped. The cluster itself remembers
+//! only its [`promises`].
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -13,12 +14,13 @@ use futures_util::future::join_all;
 use rebound_core::query::{GetLineage, Lineage};
 use rebound_core::types::{Index, Time};
 use rebound_service::backend::{Consistency, FIRST_ADMIN, FileUsage, Host, Name, Node, Origin};
+use rebound_service::documents::DocumentStore;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::config::{Config, PlaceConfig, TlsMode};
 use crate::drivers::backups::{
-    AUTHORITY, HEAD, Head, History, KEY, PIECE_BYTES, Place, Sealer, Segment, TestOutcome, blocking,
+    AUTHORITY, HEAD, Head, History, KEY, Opener, PIECE_BYTES, Place, Sealer, Segment, TestOutcome, blocking,
 };
 use crate::drivers::credentials::KeptAuthority;
 use crate::drivers::files::Files;
@@ -27,24 +29,34 @@ use crate::drivers::store::Disk;
 mod files;
 mod full;
 mod health;
+mod last_round;
+mod mend;
 mod places;
+mod promises;
 mod test;
 
 pub use health::Health;
 use health::Step;
+pub use last_round::LastRound;
 pub use places::{ConfiguredPlaces, Findings, Places};
+pub use promises::follow;
+use promises::identity_path;
 
 /// The pause after a failure. It doubles with each further one, up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How long a copy of the log waits for the files that its entries refer to, before it goes on without them.
 const FILES_WAIT: Duration = Duration::from_secs(5);
+/// The folder in the data directory where age finds the keys that places have of their own.
+const KEYS_FOLDER: &str = "backup-keys";
 
 /// The parts of a server that backups use.
+#[derive(Clone)]
 pub struct Sources {
     pub config: Arc<Config>,
     pub node: Arc<dyn Node>,
     pub host: Arc<dyn Host>,
+    pub documents: DocumentStore,
     pub disk: Weak<Disk>,
     pub files: Files,
     pub usage: Arc<dyn FileUsage>,
@@ -52,32 +64,74 @@ pub struct Sources {
     pub health: Health,
 }
 
-/// Saves backups to all places. This server must lead; call [`Health::clear`] when that ends.
+/// Saves backups to all places, and objects if the settings lack one. This server must lead; call [`Health::clear`] when
+/// that ends.
 pub async fn lead(server: &Sources) {
-    let (places, testing) = (&server.config.backups.place, Mutex::new(()));
-    server.health.begin(places.iter().map(|place| place.url.clone()));
+    // It has files only after a crash.
+    let _ = std::fs::remove_dir_all(server.config.data_dir.join(KEYS_FOLDER));
+    let testing = Mutex::new(());
     let mut copiers = Vec::new();
-    for place in places {
+    for place in server.own_places() {
+        server.health.add(&place.url);
         copiers.push(serve(server, place, &testing).boxed());
     }
-    tokio::join!(join_all(copiers), server.health.publish());
+    server.recall_promises().await;
+    if server.health.summary().is_some() {
+        tokio::join!(
+            join_all(copiers),
+            server.keep_promises().boxed(),
+            server.health.publish()
+        );
+    }
 }
 
-/// Copies to one place, and begins anew if the place was emptied.
+/// Copies to one place, and opens it again if it was emptied.
 async fn serve(server: &Sources, settings: &PlaceConfig, testing: &Mutex<()>) {
-    let mut pause = PAUSE;
+    let (url, mut pause) = (settings.url.as_str(), PAUSE);
     loop {
-        match Copier::open(server, settings, testing).await {
-            Ok(copier) => {
-                server.health.note(&settings.url, Step::Open, Ok(()));
+        let open = async {
+            let (lineage, promised) = (server.lineage().await?, server.promised(url).await?);
+            Copier::open(server, settings, testing, &lineage, promised).await
+        };
+        let opened = open.boxed().await;
+        server.health.note(
+            url,
+            Step::Open,
+            opened.as_ref().map(|_| ()).map_err(String::clone),
+        );
+        match opened {
+            Ok(Some(copier)) => {
+                copier.note(Step::Identity, Ok(()));
+                if copier.place.shares_disk_with(&server.config.data_dir).await {
+                    tracing::warn!(
+                        place = url,
+                        "backups are on the disk of the data, and would be lost with it"
+                    );
+                }
                 tokio::select! {
                     biased;
                     () = copier.copy_log().boxed() => {}
                     () = copier.copy_files().boxed() => {}
                     () = copier.keep_fulls().boxed() => {}
+                    () = copier.scrub().boxed() => {}
+                    () = copier.put_back().boxed() => {}
                 }
             }
-            Err(why) => server.health.note(&settings.url, Step::Open, Err(why)),
+            Ok(None) => {
+                let why = format!(
+                    "server {} does not find the cluster's backups in {url}. Mount or share it, or begin anew there with `rebound operator backup accept {url}`",
+                    server.config.server
+                );
+                server.health.note(url, Step::Identity, Err(why));
+                let is_accepted = timeout(pause, server.accepted(url)).await.is_ok();
+                pause = if is_accepted {
+                    PAUSE
+                } else {
+                    PAUSE_MAX.min(pause * 2)
+                };
+                continue;
+            }
+            Err(_) => {}
         }
         back_off(&mut pause).await;
     }
@@ -89,6 +143,24 @@ async fn back_off(pause: &mut Duration) {
 }
 
 impl Sources {
+    /// The places to which this server saves backups.
+    fn own_places(&self) -> &[PlaceConfig] {
+        if self.health.is_on() {
+            self.config.backups.place.as_slice()
+        } else {
+            &[]
+        }
+    }
+
+    /// The lineage as this server knows it, whether or not it leads.
+    async fn own_lineage(&self) -> Option<Lineage> {
+        self.node
+            .read(self.origin(), Consistency::Stale, GetLineage)
+            .await
+            .ok()?
+            .0
+    }
+
     fn origin(&self) -> Origin {
         Origin::internal(FIRST_ADMIN.1, &format!("server {}", self.config.server))
     }
@@ -121,6 +193,13 @@ struct Copier<'a> {
     place: Place,
     history: History,
     sealer: Sealer,
+    opener: Opener,
+    /// The number by which the cluster knows the place.
+    identity: u64,
+    /// True once the place and the cluster both have that number.
+    is_marked: Mutex<bool>,
+    /// The certificate authority as the place has it; empty if that is not known.
+    authority: Mutex<Vec<u8>>,
     /// The head, which is stored from the first full backup on.
     head: Mutex<Head>,
     /// The entry up to which all files are copied.
@@ -140,27 +219,45 @@ enum Copied {
     Log,
     /// A full backup must come first.
     Nothing,
-    /// The place has lost its newest full backup or its key.
+    /// The place has lost its identity, its newest full backup or its key.
     PlaceIsEmptied,
 }
 
 impl<'a> Copier<'a> {
+    /// `None` if the place lacks the `promised` identity.
     async fn open(
         server: &'a Sources,
         settings: &'a PlaceConfig,
         testing: &'a Mutex<()>,
-    ) -> Result<Copier<'a>, String> {
-        let (lineage, place) = (server.lineage().await?, server.places.open(settings)?);
+        lineage: &Lineage,
+        promised: Option<u64>,
+    ) -> Result<Option<Copier<'a>>, String> {
+        let place = server.places.open(settings)?;
         let history = History::new(&place, &History::id_of(&lineage.cluster, lineage.founded));
-        let found = match history.head().await? {
+        let found = history.head().await?;
+        let said = found.as_ref().ok().and_then(|head| head.identity);
+        let identity = promised.or(said).unwrap_or_else(|| server.host.wall_us());
+        let is_marked = promised.is_some() && history.folder.has(&identity_path(identity)).await?;
+        if promised.is_some() && !is_marked && said != promised {
+            return Ok(None);
+        }
+        let found = match found {
             Ok(head) if !history.has_full(head.full).await? => {
                 Err("the newest full backup is missing".to_owned())
             }
             found => found,
         };
         let sealer = Sealer::of(&place, settings, &server.config.backups, found.is_err()).await?;
+        let scratch = server.config.data_dir.join(KEYS_FOLDER);
+        let opener = match settings.kms_key {
+            Some(_) => sealer.opener(&scratch)?,
+            None => Opener::of(&place, server.config.backups.key.as_deref(), &scratch).await?,
+        };
         let head = found.unwrap_or_else(|why| {
             tracing::info!(why, "backups begin with a full one");
+            if promised.is_some() {
+                server.health.note(&settings.url, Step::State, Err(why));
+            }
             let ancestors = lineage
                 .ancestors
                 .iter()
@@ -186,19 +283,23 @@ impl<'a> Copier<'a> {
         if let Some(TestOutcome::Failed(why)) = head.test.as_ref().map(|test| &test.outcome) {
             server.health.note(&settings.url, Step::Test, Err(why.clone()));
         }
-        Ok(Copier {
+        Ok(Some(Copier {
             server,
             settings,
             place,
             history,
             sealer,
+            opener,
+            identity,
+            is_marked: Mutex::new(is_marked),
+            authority: Mutex::default(),
             files_index: watch::Sender::new(head.files_index),
             head: Mutex::new(head),
             full_wanted: Notify::new(),
             log_wanted: Notify::new(),
             files_wanted: Mutex::new(None),
             testing,
-        })
+        }))
     }
 
     fn note(&self, step: Step, outcome: Result<(), String>) {
@@ -207,15 +308,17 @@ impl<'a> Copier<'a> {
 
     /// Changes the head, if the place accepts the new one.
     async fn update_head(&self, change: impl FnOnce(&mut Head)) -> Result<(), String> {
+        self.check_place().await?;
         let mut head = self.head.lock().await;
         let mut next = head.clone();
+        next.identity = Some(self.identity);
         change(&mut next);
         next.written_us = self.server.host.wall_us();
         if next.begun_us == 0 {
             next.begun_us = next.written_us;
         }
         next.files_index = next.index.min(*self.files_index.borrow());
-        self.history.folder.put(HEAD, next.to_json()).await?;
+        self.history.replace(HEAD, next.to_json()).await?;
         *head = next;
         Ok(())
     }
@@ -223,23 +326,20 @@ impl<'a> Copier<'a> {
     /// Copies the log's new entries, again and again. Returns if the place was emptied.
     async fn copy_log(&self) {
         let every = Duration::from_secs(self.server.config.backups.log_every_s);
-        let (mut pause, mut authority) = (PAUSE, Vec::new());
+        let mut pause = PAUSE;
         loop {
             let begun = Instant::now();
             let copied = self.copy_entries().await;
             match copied {
                 Ok(Copied::Log) => {
-                    self.server.health.log_copied(&self.settings.url, begun);
                     self.note(Step::Log, Ok(()));
-                    self.note(Step::Authority, self.copy_authority(&mut authority).await);
+                    self.server.health.log_copied(&self.settings.url, begun);
+                    self.note(Step::Authority, self.copy_authority().await);
                     pause = PAUSE;
                 }
                 Ok(Copied::Nothing) => {}
                 Ok(Copied::PlaceIsEmptied) => {
-                    return tracing::error!(
-                        place = self.settings.url,
-                        "somebody has deleted backups; they begin anew"
-                    );
+                    return tracing::error!(place = self.settings.url, "backups have vanished");
                 }
                 Err(why) => {
                     self.note(Step::Log, Err(why));
@@ -257,6 +357,9 @@ impl<'a> Copier<'a> {
     }
 
     async fn copy_entries(&self) -> Result<Copied, String> {
+        if !self.is_same_place().await? {
+            return Ok(Copied::PlaceIsEmptied);
+        }
         let head = self.head.lock().await.clone();
         if head.begun_us == 0 {
             return Ok(Copied::Nothing);
@@ -290,9 +393,8 @@ impl<'a> Copier<'a> {
                 return Ok(Copied::Nothing);
             }
             index += entries.len() as u64;
-            let segment = Segment::new(entries, (index == status.applied).then_some(status.digest.0));
-            let (path, content) = blocking(move || segment.to_piece()).await?;
-            self.history.write(&self.sealer, &path, content).await?;
+            self.write_segment(entries, (index == status.applied).then_some(status.digest.0))
+                .await?;
             if index < status.applied {
                 self.update_head(|head| head.index = head.index.max(index))
                     .await?;
@@ -303,8 +405,16 @@ impl<'a> Copier<'a> {
         Ok(Copied::Log)
     }
 
-    /// Copies the certificate authority, unless it is still the one in `copied`. While a test fails, that copy may be why.
-    async fn copy_authority(&self, copied: &mut Vec<u8>) -> Result<(), String> {
+    async fn write_segment(&self, entries: Vec<Bytes>, digest: Option<u128>) -> Result<(), String> {
+        let segment = Segment::new(entries, digest);
+        let (path, content) = blocking(move || segment.to_piece()).await?;
+        self.history.write(&self.sealer, &path, content).await?;
+        Ok(())
+    }
+
+    /// Copies the certificate authority, unless the place has it. While a test fails, that copy may be why.
+    async fn copy_authority(&self) -> Result<(), String> {
+        let mut copied = self.authority.lock().await;
         let config = self.server.config.clone();
         if config.tls.mode == TlsMode::Off {
             return Ok(());
@@ -314,10 +424,12 @@ impl<'a> Copier<'a> {
             copied.clear();
         }
         let own = blocking(move || KeptAuthority::of_server(&config)).await?;
-        if let Some(content) = own.map(|own| own.to_bytes()).filter(|content| content != copied) {
-            self.history
-                .write(&self.sealer, AUTHORITY, content.clone())
-                .await?;
+        if let Some(content) = own
+            .map(|own| own.to_bytes())
+            .filter(|content| *content != *copied)
+        {
+            let piece = self.sealer.seal(&self.place, content.clone()).await?;
+            self.history.replace(AUTHORITY, piece).await?;
             self.update_head(|head| head.has_authority = true).await?;
             *copied = content;
         }

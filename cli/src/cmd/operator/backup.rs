@@ -1,5 +1,5 @@
 //! `rebound operator backup`: lists, verifies and restores the backups that a cluster saves by itself. These commands
-//! read a bucket or a folder, and need no cluster.
+//! read a bucket or a folder, and need no cluster. Only `accept` and `end` call one.
 
 use std::path::PathBuf;
 
@@ -22,6 +22,16 @@ pub enum BackupCommand {
     Verify(VerifyArgs),
     /// Create the data directory of one server of a new cluster, with the latest state or that of a chosen time
     Restore(RestoreArgs),
+    /// Let backups begin anew in a place that was emptied or replaced on purpose
+    Accept {
+        /// The place's URL in the servers' settings
+        place: String,
+    },
+    /// End the backups to a place, after it has left the settings of all servers. Deletes nothing
+    End {
+        /// The URL that the place had in the servers' settings
+        place: String,
+    },
 }
 
 /// Where the backups are.
@@ -106,7 +116,7 @@ impl PlaceArgs {
             region: self.region.clone(),
             endpoint: self.endpoint.clone(),
             access_key_file: self.access_key_file.clone(),
-            kms_key: None,
+            ..PlaceConfig::default()
         };
         place
             .check()
@@ -133,7 +143,19 @@ pub async fn run(ctx: &mut Context, command: BackupCommand) -> Result<Exit, Fail
         BackupCommand::List(args) => list(ctx, &args).await,
         BackupCommand::Verify(args) => verify(ctx, args).await,
         BackupCommand::Restore(args) => restore(ctx, args).await,
+        BackupCommand::Accept { place } => forget(ctx, &place, false).await,
+        BackupCommand::End { place } => forget(ctx, &place, true).await,
     }
+}
+
+async fn forget(ctx: &mut Context, place: &str, ends: bool) -> Result<Exit, Failure> {
+    ctx.client().forget_place(place, ends).await?;
+    let outcome = if ends { "have ended" } else { "begin anew" };
+    ctx.out
+        .one(&serde_json::json!({ "place": place, "ended": ends }), |out, _| {
+            out.line(&format!("The backups in {} {outcome}.", clean(place)))
+        })?;
+    Ok(Exit::Ok)
 }
 
 #[derive(Serialize)]
@@ -168,7 +190,7 @@ async fn list(ctx: &mut Context, args: &PlaceArgs) -> Result<Exit, Failure> {
             cluster: summary.id.clone(),
             restored_from: head.and_then(|head| head.ancestors.last().cloned()),
             fulls: summary.fulls.iter().map(|at| time(at.0)).collect(),
-            until: head.map(|head| time(head.as_of.0)),
+            until: summary.until.map(|until| time(until.0)),
             index: head.map(|head| head.index),
             tested: test.map(|test| time(test.at.0)),
             test: outcome.map(|(word, _)| word),
@@ -176,6 +198,7 @@ async fn list(ctx: &mut Context, args: &PlaceArgs) -> Result<Exit, Failure> {
                 .head
                 .as_ref()
                 .err()
+                .or(summary.gap.as_ref())
                 .or(outcome.and_then(|(_, why)| why))
                 .cloned(),
         });

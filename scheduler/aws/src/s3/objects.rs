@@ -18,6 +18,8 @@ pub type Content = Pin<Box<dyn AsyncRead + Send>>;
 impl Buckets {
     /// Uploads a file. It replaces an object with the same key.
     pub async fn upload(&self, bucket: &str, key: &str, path: &Path) -> Result<(), String> {
+        let file = tokio::fs::metadata(path).await;
+        let bytes = file.map_err(|error| error.to_string())?.len();
         let request = |client: Client| async move {
             let body = ByteStream::from_path(path)
                 .await
@@ -28,7 +30,7 @@ impl Buckets {
                 .key(key)
                 .body(body)
                 .customize()
-                .config_override(for_upload())
+                .config_override(for_upload(bytes))
                 .send()
                 .await
         };

@@ -10,12 +10,12 @@ use super::{Buckets, for_upload};
 use crate::chain;
 
 impl Buckets {
-    /// Like [`Buckets::replace`], without a copy of the content, and with time for a large one.
+    /// Like [`Buckets::replace`], without a copy of the content.
     pub async fn write(&self, bucket: &str, key: &str, content: Bytes) -> Result<(), String> {
         let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key);
             let request = request.body(content.clone().into()).customize();
-            request.config_override(for_upload()).send()
+            request.config_override(for_upload(content.len() as u64)).send()
         };
         let written = self.send(bucket, put).await;
         written.map(drop).map_err(|error| chain(&error))

@@ -44,6 +44,8 @@ pub trait FileStore: Send + Sync {
     async fn spool(&self, environment: &str) -> Result<Box<dyn Spool>, FileError>;
     /// Like [`FileStore::put`], for an uploaded photo and on any server. Leaves no file if it fails.
     async fn put_upload(&self, name: &Name, content: Bytes) -> Result<(), FileError>;
+    /// Stores a lost file again, in the place of damaged copies. Returns when at least one holder has it.
+    async fn put_back(&self, name: &Name, content: Bytes) -> Result<(), FileError>;
     /// True if a file would survive the loss of a server.
     async fn is_safe(&self, name: &Name) -> Result<bool, FileError>;
     /// Deletes uploaded photos of one environment now. The sweep deletes the copies that this call does not reach.

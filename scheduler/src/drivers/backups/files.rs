@@ -20,7 +20,7 @@ const FILES_AT_ONCE: usize = 16;
 const GONE_AT_ONCE: usize = 2;
 
 /// What is known about the copied files of one shard, by their paths in the store. It holds no content, so it is not
-/// encrypted: the leader reads it, and has only public keys.
+/// encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileList {
     /// The files that the store has too, or that the state names. Empty for uploaded photos, since the state lists them.
@@ -73,6 +73,17 @@ impl History {
         )
     }
 
+    /// Like [`History::read`], for a file.
+    pub async fn read_file(&self, opener: &Opener, name: &Name) -> Result<Result<Vec<u8>, String>, String> {
+        let path = History::file_path(name);
+        Ok(match self.read(opener, &path).await? {
+            Ok(content) if Digest::of(&content) != name.digest => {
+                Err(format!("{}{path} has another file's content", self.folder))
+            }
+            read => read,
+        })
+    }
+
     /// The files of a shard that were copied.
     pub async fn files(&self, shard: Option<u32>) -> Result<BTreeSet<Name>, String> {
         let folder = if shard.is_some() {
@@ -89,7 +100,7 @@ impl History {
 
     /// A shard's list; `None` if it is missing or damaged.
     pub async fn file_list(&self, shard: Option<u32>) -> Result<Option<FileList>, String> {
-        let packed = self.folder.get(&list_path(shard)).await?;
+        let packed = self.folder.get(&self.newest(&list_path(shard)).await?).await?;
         Ok(packed.and_then(|packed| serde_json::from_slice(&zstd::decode_all(&packed[..]).ok()?).ok()))
     }
 
@@ -102,7 +113,7 @@ impl History {
             zstd.compress(&serde_json::to_vec(&list)?)
         };
         let packed = super::storage::blocking(pack).await?;
-        self.folder.put(&list_path(shard), packed.into()).await
+        self.replace(&list_path(shard), packed.into()).await
     }
 }
 
@@ -179,15 +190,8 @@ pub(super) async fn fetch(
     }
     let purpose = &purpose;
     let one = |name: Name| async move {
-        let path = History::file_path(&name);
-        let content = match history.read(opener, &path).await? {
-            Ok(content) if Digest::of(&content) == name.digest => content,
-            Ok(_) => {
-                return Ok(Some((
-                    name,
-                    format!("{}{path} has another file's content", history.folder),
-                )));
-            }
+        let content = match history.read_file(opener, &name).await? {
+            Ok(content) => content,
             Err(why) => return Ok(Some((name, why))),
         };
         if let Purpose::Restore(store) = purpose {

@@ -1,5 +1,8 @@
 //! The backups of one cluster in a place, and which cluster a restore takes. Start with [`History`].
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
 use rebound_core::types::{ClusterId, Time};
 
 use super::keys::{Opener, Sealer};
@@ -12,6 +15,8 @@ pub struct History {
     /// The folder's name.
     pub id: String,
     pub folder: Place,
+    /// The number of the newest version of each path that was looked at; 0: it has none.
+    pub(super) versions: Arc<Mutex<BTreeMap<String, u64>>>,
 }
 
 impl History {
@@ -24,12 +29,21 @@ impl History {
         History {
             id: id.to_owned(),
             folder: place.folder(id),
+            versions: Arc::default(),
         }
     }
 
     /// The head. The inner error says that it is missing or damaged, and the outer one that the place does not answer.
     pub async fn head(&self) -> Result<Result<Head, String>, String> {
-        let json = self.folder.get(HEAD).await?;
+        // The fault may be the reader's.
+        match self.head_once().await? {
+            Err(_) => self.head_once().await,
+            head => Ok(head),
+        }
+    }
+
+    async fn head_once(&self) -> Result<Result<Head, String>, String> {
+        let json = self.folder.get(&self.newest(HEAD).await?).await?;
         let head = json.map_or(Err("is missing".to_owned()), |json| Head::parse(&json));
         Ok(head.map_err(|why| format!("{}{HEAD} {why}", self.folder)))
     }
@@ -53,8 +67,15 @@ impl History {
             .await
     }
 
-    /// Reads a piece. The inner error says that it is missing or damaged.
-    pub(super) async fn read(&self, opener: &Opener, path: &str) -> Result<Result<Vec<u8>, String>, String> {
+    /// Reads a piece. The inner error says that it was missing or damaged at two looks.
+    pub async fn read(&self, opener: &Opener, path: &str) -> Result<Result<Vec<u8>, String>, String> {
+        match self.read_once(opener, path).await? {
+            Err(_) => self.read_once(opener, path).await,
+            content => Ok(content),
+        }
+    }
+
+    async fn read_once(&self, opener: &Opener, path: &str) -> Result<Result<Vec<u8>, String>, String> {
         let Some(piece) = self.folder.get(path).await? else {
             return Ok(Err(format!("{}{path} is missing", self.folder)));
         };
@@ -136,6 +157,10 @@ pub struct Summary {
     pub head: Result<Head, String>,
     /// The times of its full backups, the oldest first.
     pub fulls: Vec<Time>,
+    /// The latest time for which all pieces of the state are there.
+    pub until: Option<Time>,
+    /// Says which piece of the newest state is missing.
+    pub gap: Option<String>,
 }
 
 /// What a place has of each cluster. This needs no key.
@@ -143,12 +168,17 @@ pub async fn summaries(place: &Place) -> Result<Vec<Summary>, String> {
     let mut all = Vec::new();
     for id in ids(place).await? {
         let history = History::new(place, &id);
-        let (head, listing) = (
-            history.head().await?,
-            Listing::of(history.folder.list("full/").await?),
-        );
+        let (head, listing) = (history.head().await?, history.listing().await?);
         let fulls = listing.fulls().map(|full| full.at).collect();
-        all.push(Summary { id, head, fulls });
+        let until = head.as_ref().ok().and_then(|head| listing.restorable(head));
+        let gap = head.as_ref().ok().and_then(|head| listing.needed(head).err());
+        all.push(Summary {
+            id,
+            head,
+            fulls,
+            until,
+            gap,
+        });
     }
     Ok(all)
 }

@@ -15,10 +15,11 @@ pub const KEY: &str = "key";
 /// The level of zstd: its fastest, since the leader has other work.
 const LEVEL: i32 = 1;
 
-/// Makes pieces. It has only public keys.
+/// Makes pieces.
 pub struct Sealer {
     /// The first is that of the cluster's own key.
     recipients: Vec<String>,
+    private: Vec<u8>,
 }
 
 impl Sealer {
@@ -47,12 +48,18 @@ impl Sealer {
         };
         let mut recipients = place.cipher.public_keys(&private).await?;
         recipients.extend(config.recipients.iter().cloned());
-        Ok(Sealer { recipients })
+        Ok(Sealer { recipients, private })
     }
 
     /// The public keys whose private keys open the pieces.
     pub fn recipients(&self) -> &[String] {
         &self.recipients
+    }
+
+    /// What reads these pieces. It keeps a copy of the key in the folder `scratch`, which it makes.
+    pub fn opener(&self, scratch: &Path) -> Result<Opener, String> {
+        std::fs::create_dir_all(scratch).map_err(|error| format!("{}: {error}", scratch.display()))?;
+        Opener::with(&self.private, scratch)
     }
 
     /// Compresses and encrypts.
@@ -63,7 +70,7 @@ impl Sealer {
 }
 
 /// Reads pieces.
-pub(super) struct Opener {
+pub struct Opener {
     key: PathBuf,
     /// A copy of the place's own key, which is deleted with this value.
     _copy: Option<NamedTempFile>,
@@ -79,9 +86,11 @@ impl Opener {
         }
         let none =
             || format!("{place} has no key of its own; name the file with the private key: --key FILE");
-        let private = place.get(KEY).await?.ok_or_else(none)?;
-        let copy =
-            NamedTempFile::new_in(scratch).and_then(|mut file| file.write_all(&private).map(|()| file));
+        Opener::with(&place.get(KEY).await?.ok_or_else(none)?, scratch)
+    }
+
+    fn with(private: &[u8], scratch: &Path) -> Result<Opener, String> {
+        let copy = NamedTempFile::new_in(scratch).and_then(|mut file| file.write_all(private).map(|()| file));
         let copy = copy.map_err(|error| format!("{}: {error}", scratch.display()))?;
         Ok(Opener {
             key: copy.path().to_owned(),

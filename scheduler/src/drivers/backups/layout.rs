@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::drivers::files::scrub::Progress;
+
 /// The path of a history's [`Head`].
 pub const HEAD: &str = "head.json";
 /// The path of the certificate authority.
@@ -46,6 +48,14 @@ pub struct Head {
     pub has_authority: bool,
     /// The last test restore.
     pub test: Option<Test>,
+    /// The time of the newest full backup from which a test has restored the state. Earlier builds lack this field and the
+    /// next ones.
+    pub proven: Option<Time>,
+    /// The number by which the cluster knows the place.
+    pub identity: Option<u64>,
+    /// How far the files were read again.
+    #[serde(default)]
+    pub scrub: Progress,
 }
 
 /// A test restore.
@@ -249,7 +259,7 @@ impl Listing {
     }
 
     /// The paths of a full backup's parts. Fails if one is missing.
-    pub(super) fn parts(&self, full: Full) -> Result<&[String], String> {
+    pub fn parts(&self, full: Full) -> Result<&[String], String> {
         let parts = self.parts.get(&full).map_or(&[][..], Vec::as_slice);
         let is_there = |number: &usize| {
             let found = parts.get(*number);
@@ -276,6 +286,32 @@ impl Listing {
         (chain, reached)
     }
 
+    /// The paths of the pieces with the state that a head claims. Fails if one is missing.
+    pub fn needed(&self, head: &Head) -> Result<Vec<String>, String> {
+        let (chain, reached) = self.chain(head.full.index, head.index);
+        if reached < head.index {
+            return Err(format!("log/ lacks entry {}", reached + 1));
+        }
+        let parts = self.parts(head.full)?.iter().cloned();
+        Ok(parts.chain(chain.into_iter().map(Span::path)).collect())
+    }
+
+    /// The latest time that the pieces can restore, as far as the head counts them.
+    pub fn restorable(&self, head: &Head) -> Option<Time> {
+        let full = self.fulls().rfind(|full| self.parts(*full).is_ok())?;
+        let (chain, reached) = self.chain(full.index, head.index);
+        let last = chain.iter().map(|span| span.at).fold(full.at, Time::max);
+        Some(if reached < head.index { last } else { head.as_of })
+    }
+
+    /// Takes a damaged piece for a missing one.
+    pub fn leave_out(&mut self, path: &str) {
+        self.segments.retain(|span| span.path() != path);
+        for parts in self.parts.values_mut() {
+            parts.retain(|part| part != path);
+        }
+    }
+
     /// The last entry of any piece.
     pub(super) fn last(&self) -> Index {
         let fulls = self.fulls().map(|full| full.index);
@@ -285,17 +321,14 @@ impl Listing {
             .unwrap_or(0)
     }
 
-    /// The paths of the pieces that no restore to `oldest` or a later time needs.
+    /// The paths of the pieces that no restore to `oldest` or a later time needs. No full backup may be under way.
     pub fn expired(&self, oldest: Time) -> Vec<String> {
         let base = self
             .fulls()
             .rfind(|full| full.at <= oldest)
             .or_else(|| self.fulls().next());
-        let (Some(base), Some(newest)) = (base, self.fulls().next_back()) else {
-            return Vec::new();
-        };
-        // One that is unfinished and older than a finished one was interrupted.
-        let is_gone = |full: Full| full < base || (full < newest && self.fulls().all(|one| one != full));
+        let base = base.unwrap_or_default();
+        let is_gone = |full: Full| full < base || self.fulls().all(|one| one != full);
         let parts = self.parts.iter().filter(|(full, _)| is_gone(**full));
         let segments = self.segments.iter().filter(|span| span.last <= base.index);
         let parts = parts.flat_map(|(_, parts)| parts.iter().rev().cloned());
@@ -385,8 +418,11 @@ mod tests {
             whole(30),
             begun(35),
         ]);
-        assert_eq!(listing.expired(Time(19)), [begun(25)]);
-        assert_eq!(listing.expired(Time(29)), [whole(10), begun(25), log(11, 19)]);
+        assert_eq!(listing.expired(Time(19)), [begun(25), begun(35)]);
+        assert_eq!(
+            listing.expired(Time(29)),
+            [whole(10), begun(25), begun(35), log(11, 19)]
+        );
         assert!(!listing.expired(Time(u64::MAX)).contains(&whole(30)));
     }
 }

@@ -1,7 +1,7 @@
 //! A bucket or a folder, with the same calls for both. Start with [`Place`].
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,8 +16,6 @@ use crate::config::PlaceConfig;
 const ATTEMPTS: u32 = 3;
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Time limit of an attempt. It may list a million objects.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(600);
 /// How many objects are deleted at once.
 const DELETES_AT_ONCE: usize = 16;
 
@@ -28,6 +26,8 @@ pub struct Place {
     pub(super) cipher: Arc<dyn Cipher>,
     /// Empty, or ends with `/`.
     prefix: String,
+    /// It refuses to replace or delete objects.
+    pub(super) is_write_once: bool,
 }
 
 impl Place {
@@ -37,6 +37,7 @@ impl Place {
             storage: Arc::new(storage),
             cipher: Arc::new(cipher),
             prefix: String::new(),
+            is_write_once: false,
         }
     }
 
@@ -46,7 +47,11 @@ impl Place {
             return Ok(Place::new(PathBuf::from(&config.url), Age));
         };
         let whole = Place::new(Bucket::new(config, name)?, Age);
-        Ok(Place { prefix, ..whole })
+        Ok(Place {
+            prefix,
+            is_write_once: config.write_once,
+            ..whole
+        })
     }
 
     /// A folder in this place.
@@ -64,8 +69,8 @@ impl Place {
     {
         let mut attempts = 1;
         loop {
-            let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, send(format!("{}{path}", self.prefix))).await;
-            match answer.unwrap_or_else(|_| Err(format!("no answer within {ATTEMPT_TIMEOUT:?}"))) {
+            let key = format!("{}{path}", self.prefix);
+            match send(key).await {
                 Ok(answer) => return Ok(answer),
                 Err(why) if attempts == ATTEMPTS => return Err(format!("{self}{path}: {why}")),
                 Err(_) => attempts += 1,
@@ -74,10 +79,14 @@ impl Place {
         }
     }
 
-    /// Writes an object in one step, and returns when it is durable.
+    /// Writes an object in one step, and returns when it is durable. A write-once place keeps the one that it has.
     pub async fn put(&self, path: &str, content: Bytes) -> Result<(), String> {
         let send = |key| self.storage.put(key, content.clone());
-        self.request(path, send).await
+        let written = self.request(path, send).await;
+        if written.is_err() && self.is_write_once && self.has(path).await? {
+            return Ok(());
+        }
+        written
     }
 
     /// Writes an object that S3 encrypts with a key of KMS, unless the object exists.
@@ -112,10 +121,28 @@ impl Place {
         self.request("", send).await
     }
 
-    /// Deletes those of the objects that exist.
+    /// Deletes what interrupted writes have left.
+    pub async fn tidy(&self) -> Result<(), String> {
+        let send = |key| self.storage.tidy(key);
+        self.request("", send).await
+    }
+
+    /// True if this is a folder on the file system of that path.
+    pub async fn shares_disk_with(&self, path: &Path) -> bool {
+        self.storage.shares_disk_with(path).await
+    }
+
+    /// Deletes those of the objects that exist. A write-once place keeps those that are still locked.
     pub async fn delete(&self, paths: Vec<String>) -> Result<(), String> {
         let send = |key| self.storage.delete(key);
-        let delete = |path: String| async move { self.request(&path, send).await };
+        let delete = |path: String| async move {
+            if self.is_write_once {
+                let key = format!("{}{path}", self.prefix);
+                let _ = self.storage.delete(key).await;
+                return Ok(());
+            }
+            self.request(&path, send).await
+        };
         let deleted = stream::iter(paths).map(delete).buffer_unordered(DELETES_AT_ONCE);
         deleted.try_collect::<()>().boxed().await
     }
@@ -131,7 +158,7 @@ impl fmt::Display for Place {
 mod tests {
     use super::*;
 
-    fn open(folder: &std::path::Path) -> Place {
+    fn open(folder: &Path) -> Place {
         let config = PlaceConfig {
             url: folder.display().to_string(),
             ..PlaceConfig::default()

@@ -463,11 +463,12 @@ impl Run {
     /// The old cluster's authority; `None` if it had none.
     fn authority(&self) -> Result<Option<KeptAuthority>, String> {
         let is_promised = self.head.as_ref().is_some_and(|head| head.has_authority);
-        if !is_promised && !wait(self.history.folder.has(AUTHORITY))? {
+        let path = wait(self.history.newest(AUTHORITY))?;
+        if !is_promised && !wait(self.history.folder.has(&path))? {
             return Ok(None);
         }
-        let kept = wait(self.history.read(&self.opener, AUTHORITY))?
-            .and_then(|content| KeptAuthority::parse(&content));
+        let kept =
+            wait(self.history.read(&self.opener, &path))?.and_then(|content| KeptAuthority::parse(&content));
         kept.map(Some)
             .map_err(|why| format!("{why}. To restore without it, add --new-authority"))
     }

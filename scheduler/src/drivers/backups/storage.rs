@@ -1,8 +1,8 @@
 //! Where a place's objects are: in a folder or in a bucket. Start with [`Storage`].
 
 use std::fs;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use rebound_aws::Access;
@@ -11,12 +11,14 @@ use tokio::io::AsyncReadExt as _;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::config::PlaceConfig;
-use crate::drivers::files::absent;
 
 /// Largest object that is read, in bytes: more than the largest file of the store.
 pub(super) const OBJECT_BYTES_MAX: u64 = 320 * 1024 * 1024;
+/// A call fails when it has made no progress for this long.
+pub(super) const STALL: Duration = Duration::from_secs(20);
 
-/// One attempt at each call of a [`Place`](super::Place), which says what they do. A call may hang.
+/// One attempt at each call of a [`Place`](super::Place), which says what they do. A call that hangs fails after a
+/// time that follows its size or its progress.
 #[tonic::async_trait]
 pub trait Storage: Send + Sync {
     /// What people call this key.
@@ -28,6 +30,14 @@ pub trait Storage: Send + Sync {
     async fn list(&self, prefix: String) -> Result<Vec<String>, String>;
     async fn folders(&self, prefix: String) -> Result<Vec<String>, String>;
     async fn delete(&self, key: String) -> Result<(), String>;
+    /// Deletes what interrupted writes have left.
+    async fn tidy(&self, _prefix: String) -> Result<(), String> {
+        Ok(())
+    }
+    /// True if the objects are known to be on the file system of this path.
+    async fn shares_disk_with(&self, _path: &Path) -> bool {
+        false
+    }
 }
 
 pub(super) struct Bucket {
@@ -66,9 +76,14 @@ impl Storage for Bucket {
         let Some(object) = self.s3.download(&self.name, &key).await? else {
             return Ok(None);
         };
-        let mut content = Vec::new();
-        let read = object.take(OBJECT_BYTES_MAX).read_to_end(&mut content).await;
-        read.map(|_| Some(content)).map_err(|error| error.to_string())
+        let (mut object, mut content) = (object.take(OBJECT_BYTES_MAX), Vec::<u8>::new());
+        loop {
+            let read = tokio::time::timeout(STALL, object.read_buf(&mut content)).await;
+            let read = read.map_err(|_| format!("no progress for {STALL:?}"))?;
+            if read.map_err(|error| error.to_string())? == 0 {
+                return Ok(Some(content));
+            }
+        }
     }
 
     async fn has(&self, key: String) -> Result<bool, String> {
@@ -86,43 +101,6 @@ impl Storage for Bucket {
 
     async fn delete(&self, key: String) -> Result<(), String> {
         self.s3.delete(&self.name, &key).await
-    }
-}
-
-#[tonic::async_trait]
-impl Storage for PathBuf {
-    fn url(&self, key: &str) -> String {
-        self.join(key).display().to_string()
-    }
-
-    async fn put(&self, key: String, content: Bytes) -> Result<(), String> {
-        on_disk(self, move |root| write(root, &key, &content)).await
-    }
-
-    async fn put_secret_once(&self, _: String, _: Bytes, _: &str) -> Result<(), String> {
-        Err("a folder has no KMS".to_owned())
-    }
-
-    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, String> {
-        on_disk(self, move |root| absent(fs::read(root.join(key)))).await
-    }
-
-    async fn has(&self, key: String) -> Result<bool, String> {
-        on_disk(self, move |root| root.join(key).try_exists()).await
-    }
-
-    async fn list(&self, prefix: String) -> Result<Vec<String>, String> {
-        on_disk(self, move |root| walk(root, &prefix)).await
-    }
-
-    async fn folders(&self, prefix: String) -> Result<Vec<String>, String> {
-        let all = on_disk(self, move |root| entries(&root.join(prefix))).await?;
-        let folders = all.into_iter().filter(|(_, is_folder)| *is_folder);
-        Ok(folders.map(|(name, _)| name).collect())
-    }
-
-    async fn delete(&self, key: String) -> Result<(), String> {
-        on_disk(self, move |root| remove(root, &key)).await
     }
 }
 
@@ -144,61 +122,4 @@ fn access_key(file: &Path) -> Result<(String, String), String> {
     let key = text.trim().split_once(':');
     let (id, secret) = key.ok_or_else(|| format!("{}: write the access key as ID:SECRET", file.display()))?;
     Ok((id.to_owned(), secret.to_owned()))
-}
-
-/// Works in a folder, which must exist: a missing one may be a disk that is not mounted.
-async fn on_disk<T: Send + 'static>(
-    root: &Path,
-    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
-) -> Result<T, String> {
-    let root = root.to_owned();
-    blocking(move || fs::metadata(&root).and_then(|_| work(&root))).await
-}
-
-fn write(root: &Path, key: &str, content: &[u8]) -> io::Result<()> {
-    let path = root.join(key);
-    let folder = path.parent().unwrap_or(root);
-    fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(content)?;
-    file.as_file().sync_all()?;
-    file.persist(&path)?;
-    let mut folders = folder.ancestors().take_while(|one| one.starts_with(root));
-    folders.try_for_each(|one| fs::File::open(one)?.sync_all())
-}
-
-/// Deletes a file, and the folders that are empty without it.
-fn remove(root: &Path, key: &str) -> io::Result<()> {
-    let path = root.join(key);
-    absent(fs::remove_file(&path))?;
-    for folder in path.ancestors().skip(1) {
-        if folder == root || fs::remove_dir(folder).is_err() {
-            break;
-        }
-    }
-    Ok(())
-}
-
-/// The names in a folder, each with true if it is a folder.
-fn entries(folder: &Path) -> io::Result<Vec<(String, bool)>> {
-    let mut all = Vec::new();
-    for entry in absent(fs::read_dir(folder))?.into_iter().flatten() {
-        let entry = entry?;
-        if let Some(name) = entry.file_name().to_str() {
-            all.push((name.to_owned(), entry.file_type()?.is_dir()));
-        }
-    }
-    Ok(all)
-}
-
-fn walk(root: &Path, folder: &str) -> io::Result<Vec<String>> {
-    let mut keys = Vec::new();
-    for (name, is_folder) in entries(&root.join(folder))? {
-        if is_folder {
-            keys.extend(walk(root, &format!("{folder}{name}/"))?);
-        } else {
-            keys.push(format!("{folder}{name}"));
-        }
-    }
-    Ok(keys)
 }

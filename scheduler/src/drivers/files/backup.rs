@@ -28,6 +28,12 @@ impl Files {
         self.heard_enough(errors).map(|()| names)
     }
 
+    /// Like [`Self::list`] without a shard, but asks no other server.
+    pub async fn list_own(&self) -> Result<BTreeSet<Name>, FileError> {
+        let own = self.holders().remove(0);
+        Ok(own.list(None).await?.into_iter().collect())
+    }
+
     /// A file's content; `None` if the store lacks it.
     pub async fn content(&self, name: &Name) -> Result<Option<Parts>, FileError> {
         match self.find(name).await {
@@ -36,7 +42,7 @@ impl Files {
         }
     }
 
-    /// The files that are stored through this server or announced to it from now on, without uploaded photos.
+    /// The files that are stored through this server or announced to it from now on, without new uploads.
     pub fn watch_puts(&self) -> broadcast::Receiver<Name> {
         self.0.stored.subscribe()
     }

@@ -10,7 +10,7 @@ use rebound_aws::s3::Buckets;
 use rebound_service::backend::{FileError, Name, Parts, UPLOADS_FOLDER};
 
 use super::folder::Folder;
-use super::holder::{COPY_TIMEOUT, Holder};
+use super::holder::Holder;
 use super::parts;
 use crate::config::{Config, parse_bucket};
 
@@ -90,8 +90,8 @@ impl fmt::Display for Bucket {
     }
 }
 
+/// Each request has a time limit of its own, also each page of a list.
 async fn s3<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, FileError> {
-    let answer = tokio::time::timeout(COPY_TIMEOUT, request).await;
-    let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {COPY_TIMEOUT:?}")));
+    let answer = request.await;
     answer.map_err(|why| FileError::Unavailable(format!("S3: {why}")))
 }

@@ -463,9 +463,9 @@ mod tests {
 
     fn open(dir: &Path) -> Arc<Folder> {
         let config = FilesConfig {
-            bucket: None,
             quota_mib: 2,
             environment_quota_mib: 1,
+            ..FilesConfig::default()
         };
         Arc::new(Folder::open(dir, &config).unwrap())
     }
@@ -577,7 +577,7 @@ mod tests {
         assert!(parts.try_collect::<Vec<_>>().await.is_err());
         assert!(holder.get(&name).await.unwrap().is_none() && path.exists());
         holder.put(&name, parts::of_bytes("whole".into())).await.unwrap();
-        assert_eq!(holder.list(None).await.unwrap(), [name]);
-        assert_eq!(*folder.used(), used);
+        assert!(holder.list(None).await.unwrap().contains(&name));
+        assert_eq!(folder.used()["north"], used["north"]);
     }
 }

@@ -9,7 +9,7 @@ use rebound_proto::v1;
 use rebound_service::backend::{ApiError, FileError, Name, Parts, Spool};
 use tokio::sync::watch;
 
-/// Time limit for sending one file to another server or to S3, and for listing all their files.
+/// Time limit for sending one file to another server, and for listing all its files.
 pub(super) const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A place with copies of files: a server's folder, or a bucket. Each call ends in bounded time.

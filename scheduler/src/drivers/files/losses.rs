@@ -5,6 +5,7 @@ use std::sync::{MutexGuard, PoisonError};
 
 use rebound_service::backend::{FileError, Name};
 
+use super::scrub::Faults;
 use super::{Files, batches};
 use crate::telemetry;
 
@@ -23,6 +24,30 @@ pub(super) fn sentence((name, what): (&Name, &&str)) -> String {
 impl Files {
     pub(super) fn lost(&self) -> MutexGuard<'_, Lost> {
         self.0.lost.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Who needs both locks takes that of [`Self::lost`] first.
+    pub(super) fn unreadable(&self) -> MutexGuard<'_, Faults> {
+        self.0.unreadable.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set_unreadable(&self, faults: Faults) {
+        telemetry::files_lost(self.lost().len() + faults.len());
+        *self.unreadable() = faults;
+    }
+
+    /// The files that the alarm names.
+    pub fn wanted(&self) -> BTreeSet<Name> {
+        let (lost, unreadable) = (self.lost(), self.unreadable());
+        lost.keys().chain(unreadable.keys()).cloned().collect()
+    }
+
+    /// Ends the alarm about a file that was just stored.
+    pub(super) fn end_loss(&self, name: &Name) {
+        let mut lost = self.lost();
+        if lost.remove(name).is_some() {
+            telemetry::files_lost(lost.len() + self.unreadable().len());
+        }
     }
 
     /// True if a sweep would add this missing file to the alarm.
@@ -47,7 +72,7 @@ impl Files {
         }
         lost.retain(|name, _| !is_swept(name));
         lost.extend(found);
-        telemetry::files_lost(lost.len());
+        telemetry::files_lost(lost.len() + self.unreadable().len());
     }
 
     /// Those of the files that no holder has now. A list alone proves nothing: a file may have come since.

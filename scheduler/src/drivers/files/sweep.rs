@@ -15,7 +15,7 @@ use rebound_service::backend::{FileError, FileUsage, Name, UsedFiles};
 use tokio::time::Instant;
 
 use super::holder::Holder;
-use super::{Files, batches};
+use super::{Files, batches, damage};
 use crate::telemetry;
 
 /// How long a file that nothing refers to is kept. An import sends its pictures long before its catalogue.
@@ -33,12 +33,12 @@ const FAILURES_MAX: usize = 32;
 /// Sweeps again and again. This server must lead.
 pub async fn lead(files: &Files, usage: &dyn FileUsage) {
     let mut members = files.0.holders.watch();
-    let mut pause = PAUSE;
+    let (mut pause, mut notes) = (PAUSE, BTreeSet::new());
     telemetry::files_lack_copies(None);
     loop {
         members.mark_unchanged();
         let holders = files.holders();
-        let is_done = sweep(files, &holders, usage).await;
+        let is_done = sweep(files, &holders, usage, &mut notes).await;
         let next = if is_done { EVERY } else { pause };
         pause = if is_done { PAUSE } else { EVERY.min(pause * 2) };
         let woken = async {
@@ -64,8 +64,13 @@ fn count_unsafe(files: &Files, held: &[(&dyn Holder, BTreeSet<Name>)], all: &BTr
     telemetry::files_lack_copies(Some(all.iter().filter(is_unsafe).count()));
 }
 
-/// Sweeps once. False if something failed.
-async fn sweep(files: &Files, holders: &[Arc<dyn Holder>], usage: &dyn FileUsage) -> bool {
+/// Sweeps once. False if something failed. `notes` are those of damage that earlier sweeps have read.
+async fn sweep(
+    files: &Files,
+    holders: &[Arc<dyn Holder>],
+    usage: &dyn FileUsage,
+    notes: &mut BTreeSet<Name>,
+) -> bool {
     let mut problems = Vec::new();
     let mut held: Vec<(&dyn Holder, BTreeSet<Name>)> = Vec::new();
     for (holder, list) in holders
@@ -79,6 +84,7 @@ async fn sweep(files: &Files, holders: &[Arc<dyn Holder>], usage: &dyn FileUsage
     }
     let mut all: BTreeSet<Name> = held.iter().flat_map(|(_, names)| names).cloned().collect();
     count_unsafe(files, &held, &all);
+    damage::read_notes(files, &held, &all, notes).await;
     let mut environments: BTreeSet<String> = all.iter().map(|name| name.environment.clone()).collect();
     match usage.environments().await {
         Ok(all) => environments.extend(all),

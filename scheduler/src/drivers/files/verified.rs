@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use rebound_service::backend::{FileError, Name, Parts, SHARDS};
 
 use super::holder::Holder;
-use super::parts;
+use super::{damage, parts};
 use crate::telemetry;
 
 /// A holder that verifies what it gives. A copy that was read wrongly twice counts as missing, until a good one takes its
@@ -35,8 +35,10 @@ impl Verified {
             let read = parts::verified(name.digest, parts).try_for_each(|_| std::future::ready(Ok(())));
             match read.await {
                 Err(FileError::Damaged(_)) => {
-                    if self.marks().insert(name.clone()) {
+                    let is_news = self.marks().insert(name.clone());
+                    if is_news {
                         tracing::error!(holder = %self, file = name.path(), "a copy of a file is damaged");
+                        damage::leave_note(&*self.holder, name).await;
                     }
                     return Ok(());
                 }
@@ -67,6 +69,10 @@ impl Holder for Verified {
         } else {
             self.holder.put(name, parts).await
         }
+    }
+
+    async fn replace(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        self.holder.replace(name, parts).await
     }
 
     async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError> {

@@ -1,8 +1,8 @@
 //! Copies the file store, each file once.
 //!
 //! Listing the store is slow, and in S3 costs money. So the copier compares it with the place only when it begins and
-//! after each period of full backups. In between it learns of uploaded photos from the log, and of other files as they
-//! are stored.
+//! then each day, or each hour between folders. In between it learns of uploaded photos from the log, and of other
+//! files as they are stored.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,24 +22,48 @@ use crate::drivers::files::in_use;
 
 /// How often the copier looks for new files.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Longest time between two comparisons.
+const COMPARE_EVERY_MAX: Duration = Duration::from_secs(86_400);
 /// How many files are copied at once. At most one of them is larger than a piece.
-const FILES_AT_ONCE: usize = 8;
+pub(super) const FILES_AT_ONCE: usize = 8;
 /// A changed list of files is written again after this time for each of its names, so that a long one costs little.
 const PAUSE_PER_NAME: Duration = Duration::from_millis(10);
+/// When the pause after a failure has grown to this, the place may be full.
+const FREE_ROOM_AFTER: Duration = Duration::from_secs(4);
 
 impl Copier<'_> {
     /// Keeps the place's files complete. Never returns.
     pub(super) async fn copy_files(&self) {
-        let mut pause = PAUSE;
+        let (mut pause, mut freed) = (PAUSE, None);
         loop {
             match self.follow_files(&mut pause).await {
                 Ok(()) => pause = PAUSE,
                 Err(why) => {
                     self.note(Step::Files, Err(why));
+                    if pause >= FREE_ROOM_AFTER
+                        && let Ok(oldest) = self.oldest().await
+                        && freed != Some(oldest)
+                    {
+                        freed = self.free_room(oldest).await.ok().map(|()| oldest);
+                    }
                     back_off(&mut pause).await;
                 }
             }
         }
+    }
+
+    /// The time of the oldest full backup.
+    async fn oldest(&self) -> Result<Time, String> {
+        let listing = self.history.listing().await?;
+        Ok(listing.fulls().next().map_or(Time(0), |full| full.at))
+    }
+
+    /// Deletes the expired copies of all shards, and writes nothing.
+    async fn free_room(&self, oldest: Time) -> Result<(), String> {
+        for shard in 0..=SHARDS {
+            self.expire_files(shard.checked_sub(1), oldest).await?;
+        }
+        Ok(())
     }
 
     /// Compares the store with the place, and copies new files. Returns when the next comparison is due.
@@ -47,11 +71,15 @@ impl Copier<'_> {
     /// A million uploads take minutes to compare. So new files are copied after each shard.
     async fn follow_files(&self, pause: &mut Duration) -> Result<(), String> {
         let config = &self.server.config.backups;
+        let mut every = Duration::from_secs(config.full_every_s).min(COMPARE_EVERY_MAX);
+        if self.server.config.files.bucket.is_none() {
+            every = every.min(config.reread_every(self.settings));
+        }
         let (mut puts, mut index) = (self.server.files.watch_puts(), *self.files_index.borrow());
+        self.check_place().await?;
         let again = self.files_wanted.lock().await.take();
         self.copy(again.unwrap_or_default()).await?;
-        let listing = self.history.listing().await?;
-        let oldest = listing.fulls().next().map_or(Time(0), |full| full.at);
+        let oldest = self.oldest().await?;
         let mut list = self.compare(None, oldest).await?;
         let (compared, mut listed, mut is_listed) = (Instant::now(), Instant::now(), true);
         // After a gap in the log, only the comparison finds all uploads.
@@ -71,7 +99,7 @@ impl Copier<'_> {
             let mut has_come_back = false;
             for name in self.copy(names.into_iter().collect()).await? {
                 has_come_back |= list.gone.remove(&name.path()).is_some();
-                list.kept.insert(name.path());
+                list.kept.extend(name.upload.is_none().then(|| name.path()));
                 is_listed = false;
             }
             while index < last {
@@ -98,15 +126,18 @@ impl Copier<'_> {
             *pause = PAUSE;
             self.note(Step::Files, Ok(()));
             sleep(LOOK_EVERY).await;
-            if compared.elapsed().as_secs() >= config.full_every_s || self.files_wanted.lock().await.is_some()
-            {
+            if compared.elapsed() >= every || self.files_wanted.lock().await.is_some() {
                 return Ok(());
             }
         }
     }
 
     /// The photos that some entries after `after` upload, and the last of these entries; `None` if the log lacks them.
-    async fn uploads(&self, after: Index, last: Index) -> Result<Option<(Index, Vec<Name>)>, String> {
+    pub(super) async fn uploads(
+        &self,
+        after: Index,
+        last: Index,
+    ) -> Result<Option<(Index, Vec<Name>)>, String> {
         let segment = Segment::new(self.server.entries(after, last).await?, None);
         blocking(move || {
             let (mut reached, mut names) = (None, Vec::new());
@@ -120,33 +151,46 @@ impl Copier<'_> {
         .await
     }
 
-    /// Copies what the place lacks of a shard, and deletes the copies that the `oldest` full backup no longer needs.
-    /// Returns the shard's list.
+    /// Deletes a shard's expired copies, and then copies what the place lacks. Returns the shard's list.
     async fn compare(&self, shard: Option<u32>, oldest: Time) -> Result<FileList, String> {
-        let mut copied = self.history.files(shard).await?;
+        let (before, mut list, lacking) = self.expire_files(shard, oldest).await?;
+        let copied = self.copy(lacking).await?;
+        if shard.is_none() {
+            list.kept.extend(copied.iter().map(Name::path));
+        }
+        if shard.is_none() || list != before {
+            self.history.set_file_list(shard, &list).await?;
+        }
+        Ok(list)
+    }
+
+    /// Deletes the copies that the `oldest` full backup no longer needs. Returns the shard's list as it is stored and as it
+    /// should be, and the files that the place lacks.
+    async fn expire_files(
+        &self,
+        shard: Option<u32>,
+        oldest: Time,
+    ) -> Result<(FileList, FileList, Vec<Name>), String> {
+        let copied = self.history.files(shard).await?;
         let stored = self.server.files.list(shard).await;
         let mut stored = stored.map_err(|error| error.to_string())?;
         if shard.is_some() && copied.is_empty() && stored.is_empty() {
-            return Ok(FileList::default());
+            return Ok(Default::default());
         }
         let lacking: Vec<Name> = stored.difference(&copied).cloned().collect();
-        copied.extend(self.copy(lacking).await?);
         let before = self.history.file_list(shard).await?.unwrap_or_default();
         let was_kept = |name: &&Name| !before.gone.contains_key(&name.path());
         // The backups may have the last copy of what the store has lost.
         let named = in_use(&copied - &stored, &*self.server.usage, was_kept).await;
         stored.extend(named.map_err(|error| error.to_string())?);
         let (list, expired) = before.next(&copied, &stored, oldest, self.now().await?);
-        if shard.is_none() || list != before {
-            self.history.set_file_list(shard, &list).await?;
-        }
         let expired = expired.iter().map(History::file_path).collect();
         self.history.folder.delete(expired).await?;
-        Ok(list)
+        Ok((before, list, lacking))
     }
 
     /// Copies those of the files that the store still has, and returns them.
-    async fn copy(&self, names: Vec<Name>) -> Result<Vec<Name>, String> {
+    pub(super) async fn copy(&self, names: Vec<Name>) -> Result<Vec<Name>, String> {
         let large = Mutex::new(());
         let copies = stream::iter(names).map(|name| self.copy_one(name, &large));
         let copied: Vec<Option<Name>> = copies

@@ -13,33 +13,41 @@ use rebound_proto::v1;
 use rebound_proto::v1::snapshot_frame::Body;
 
 use super::health::Step;
+use super::mend::Inspector;
 use super::{Copier, PAUSE, PAUSE_MAX};
 use crate::drivers::backup::BackupWriter;
 use crate::drivers::backups::{Full, HEAD, History, PIECE_BYTES, TestOutcome};
 
 /// Longest pause after a full backup has failed. Each attempt may read and send the whole state.
 const FAILED_PAUSE_MAX: Duration = Duration::from_secs(600);
-/// How often the copier looks whether a test is due, while the first one waits for its files.
+/// How often the copier looks whether a test or an expiry is due, while one is expected.
 const FIRST_LOOK_EVERY: Duration = Duration::from_secs(2);
 
 impl Copier<'_> {
-    /// Makes, expires and tests full backups when that is due. One follows the other, so none disturbs another.
+    /// Inspects, expires, makes and tests full backups when that is due. One follows the other, so none disturbs another.
     pub(super) async fn keep_fulls(&self) {
-        let config = &self.server.config.backups;
+        let (config, mut inspector) = (&self.server.config.backups, Inspector::new(self));
         let (mut pause, mut is_wanted, mut may_expire) = (PAUSE, false, true);
         loop {
+            is_wanted |= inspector.is_due() && inspector.finds_fault().await;
+            // The expiry comes first: a full backup may need its room.
+            if may_expire {
+                let expired = self.expire(&mut inspector).await;
+                may_expire = expired.is_err();
+                self.note(Step::Expiry, expired);
+            }
             let saved = self.save_if_due(is_wanted).await;
             self.note(Step::Full, saved.clone().map(drop));
             let Ok(is_saved) = saved else {
                 tokio::time::sleep(pause).await;
-                pause = FAILED_PAUSE_MAX.min(pause * 2);
+                (pause, may_expire) = (FAILED_PAUSE_MAX.min(pause * 2), true);
                 continue;
             };
             (pause, is_wanted) = (PAUSE, false);
-            if may_expire || is_saved {
-                let expired = self.expire().await;
-                may_expire = expired.is_err();
-                self.note(Step::Expiry, expired);
+            if is_saved {
+                // If this one is bad too, the next one waits for the next inspection.
+                inspector.finds_fault().await;
+                may_expire = true;
             }
             match self.test_if_due().await {
                 Ok(Some(TestOutcome::Failed(_))) => is_wanted = true,
@@ -47,14 +55,15 @@ impl Copier<'_> {
                 Ok(None) => {}
                 Err(why) => tracing::debug!(why, "the test restore waits"),
             }
-            let look_every = if self.head.lock().await.test.is_none() {
+            let test = self.head.lock().await.test.clone();
+            let look_every = if is_saved || test.is_none_or(|test| test.outcome == TestOutcome::Begun) {
                 FIRST_LOOK_EVERY
             } else {
                 PAUSE_MAX.min(Duration::from_secs(config.full_every_s.min(config.test_every_s)))
             };
             tokio::select! {
                 biased;
-                () = tokio::time::sleep(look_every), if !is_wanted => {}
+                () = tokio::time::sleep(look_every.min(inspector.every())), if !is_wanted => {}
                 () = self.full_wanted.notified(), if !is_wanted => is_wanted = true,
                 else => {}
             }
@@ -68,6 +77,7 @@ impl Copier<'_> {
         if !is_wanted && head.begun_us > 0 && now.0 < due {
             return Ok(false);
         }
+        self.check_place().await?;
         let (full, bytes) = self.save(now).await?;
         self.update_head(|head| {
             head.full = full;
@@ -131,20 +141,26 @@ impl Copier<'_> {
         }
     }
 
-    /// Deletes the pieces that are too old, and the histories of ancestors that have ended long enough ago.
-    async fn expire(&self) -> Result<(), String> {
+    /// Deletes the pieces that are too old, and the histories of ancestors that have ended long enough ago. The
+    /// newest full backup that reads well stays, with all that follows it.
+    async fn expire(&self, inspector: &mut Inspector<'_>) -> Result<(), String> {
         let keep = self.server.config.backups.keep_days * 86_400 * SECOND;
         let head = self.head.lock().await.clone();
         let outcome = head.test.map(|test| test.outcome);
-        // While the newest backup may be useless, the older ones are worth more than their room.
+        // The list comes before the proof that this server leads, so it has no part of another leader's backup.
+        let listing = self.history.listing().await?;
+        let mut oldest = Time(self.now().await?.0.saturating_sub(keep));
         if matches!(outcome, Some(TestOutcome::Failed(_))) {
-            return Ok(());
+            oldest = oldest.min(head.proven.unwrap_or_default());
         }
-        let oldest = Time(self.now().await?.0.saturating_sub(keep));
-        self.history
-            .folder
-            .delete(self.history.listing().await?.expired(oldest))
-            .await?;
+        if head.begun_us > 0 {
+            oldest = oldest.min(head.full.at);
+        }
+        let mut expired = listing.expired(oldest.min(inspector.newest_good(&listing).await));
+        expired.retain(|path| !path.starts_with(&head.full.folder()));
+        self.history.folder.delete(expired).await?;
+        self.history.expire_versions().await?;
+        self.history.folder.tidy().await?;
         let is_old = |time_us: u64| time_us.saturating_add(keep) < self.server.host.wall_us();
         if outcome != Some(TestOutcome::Passed) || !is_old(head.begun_us) {
             return Ok(());

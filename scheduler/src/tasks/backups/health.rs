@@ -7,9 +7,10 @@ use std::time::Duration;
 use metrics::gauge;
 use rebound_alarms::Alarms;
 use rebound_service::backend::BackupHealth;
+use rebound_service::promises::key;
 use tokio::time::Instant;
 
-/// A step counts as failed when it has failed for this long. A test counts at once.
+/// A step counts as failed when it has failed for this long. Some count at once: see [`Step::grace`].
 const GRACE: Duration = Duration::from_secs(300);
 /// How often the metrics are set.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -17,7 +18,13 @@ const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 /// What a copier does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
+    Settings,
+    Identity,
     Open,
+    State,
+    Inspection,
+    Copies,
+    Scrub,
     Log,
     Files,
     Authority,
@@ -28,8 +35,29 @@ pub(super) enum Step {
 }
 
 impl Step {
+    /// No time for those after whose failure no restore is known to work.
+    fn grace(self) -> Duration {
+        use Step::*;
+        match self {
+            Settings | Identity | Open | State | Copies | Test => Duration::ZERO,
+            _ => GRACE,
+        }
+    }
+
+    /// True if the place falls behind while this fails.
+    fn holds_up(self) -> bool {
+        use Step::*;
+        matches!(self, Settings | Identity | Open | State | Log | Files)
+    }
+
     fn failure(self) -> &'static str {
         match self {
+            Step::Settings => "backups that the cluster has promised have stopped",
+            Step::Identity => "a place for backups is empty, or is another one",
+            Step::State => "the newest backup is not whole",
+            Step::Inspection => "the newest backup cannot be read",
+            Step::Copies => "a file in the backups cannot be read or mended",
+            Step::Scrub => "the scrub of the backups is held up",
             Step::Open => "a place for backups cannot be used",
             Step::Log => "the log is not copied to the backups",
             Step::Files => "files are not copied to the backups",
@@ -51,10 +79,13 @@ pub struct Health {
 }
 
 struct Place {
-    /// The log as it was at this time is copied. At first it is when this server began to lead.
+    /// The log as it was at this time is copied. At first it is when this server began to lead, unless the
+    /// place was stuck then.
     log: Instant,
     /// Likewise for the files.
     files: Instant,
+    /// A step has held it up, and no copy of the log has succeeded since.
+    is_stuck: bool,
     /// The steps that fail, each with the time from which that counts, and the reason.
     failing: BTreeMap<Step, (Instant, String)>,
 }
@@ -83,26 +114,63 @@ impl Health {
         self.is_on
     }
 
-    /// The health of all places together; `None` unless this server saves backups.
+    /// The health of all places together; `None` unless this server leads a cluster that should save backups.
     pub fn summary(&self) -> Option<BackupHealth> {
         self.summary_at(Instant::now())
     }
 
     fn summary_at(&self, now: Instant) -> Option<BackupHealth> {
+        let (dropped, replaced) = (self.failing(Step::Settings), self.failing(Step::Identity));
         let places = self.places();
         Some(BackupHealth {
+            dropped,
+            replaced,
             lag: places.values().map(|place| place.lag(now)).max()?,
             failures: places.values().flat_map(|place| place.failures(now)).collect(),
         })
     }
 
-    pub(super) fn begin(&self, urls: impl Iterator<Item = String>) {
-        let new = || Place {
+    pub(super) fn add(&self, url: &str) {
+        let new = Place {
             log: Instant::now(),
             files: Instant::now(),
+            is_stuck: false,
             failing: BTreeMap::new(),
         };
-        *self.places() = urls.map(|url| (url, new())).collect();
+        self.places().insert(url.to_owned(), new);
+    }
+
+    /// Forgets a place that the settings lack.
+    pub(super) fn remove(&self, url: &str) {
+        self.note(url, Step::Settings, Ok(()));
+        self.places().remove(url);
+        set_gauges(url, Duration::ZERO, 0);
+    }
+
+    /// The places at which this step fails.
+    pub(super) fn failing(&self, step: Step) -> Vec<String> {
+        let places = self.places();
+        let failing = places
+            .iter()
+            .filter(|(_, place)| place.failing.contains_key(&step));
+        failing.map(|(url, _)| url.clone()).collect()
+    }
+
+    /// The lag of each place that is stuck, by the key of its promise.
+    pub(super) fn stuck(&self) -> BTreeMap<String, Duration> {
+        let (places, now) = (self.places(), Instant::now());
+        let stuck = places.iter().filter(|(_, place)| place.is_stuck);
+        stuck
+            .map(|(url, place)| (key(url).to_owned(), place.lag(now)))
+            .collect()
+    }
+
+    /// Notes that a place can restore nothing younger than `lag`.
+    pub(super) fn set_back(&self, url: &str, lag: Duration) {
+        self.change(url, |place| {
+            let at = Instant::now().checked_sub(lag).unwrap_or(place.log);
+            (place.log, place.files, place.is_stuck) = (place.log.min(at), place.files.min(at), true);
+        });
     }
 
     /// Leaves the alarms to the next leader.
@@ -114,7 +182,13 @@ impl Health {
     }
 
     pub(super) fn log_copied(&self, url: &str, as_of: Instant) {
-        self.change(url, |place| place.log = as_of);
+        self.change(url, |place| {
+            // Entries behind a hole restore nothing.
+            if !place.failing.contains_key(&Step::State) {
+                place.log = as_of;
+            }
+            place.is_stuck = place.failing.keys().any(|step| step.holds_up());
+        });
     }
 
     pub(super) fn files_copied(&self, url: &str, as_of: Instant) {
@@ -129,8 +203,9 @@ impl Health {
             return self.change(url, |place| drop(place.failing.remove(&step)));
         };
         self.alarms.raise(&topic, step.failure(), &why);
-        let from = Instant::now() + if step == Step::Test { Duration::ZERO } else { GRACE };
+        let from = Instant::now() + step.grace();
         self.change(url, |place| {
+            place.is_stuck |= step.holds_up();
             place.failing.entry(step).or_insert((from, String::new())).1 = why
         });
     }
@@ -164,7 +239,7 @@ impl Health {
     }
 }
 
-fn set_gauges(url: &str, lag: Duration, failures: usize) {
+pub(super) fn set_gauges(url: &str, lag: Duration, failures: usize) {
     gauge!("rebound_backup_lag_seconds", "place" => url.to_owned()).set(lag);
     gauge!("rebound_backup_failures", "place" => url.to_owned()).set(failures as f64);
 }
@@ -177,7 +252,8 @@ mod tests {
     fn a_failed_test_counts_at_once_and_other_failures_if_they_last() {
         let health = Health::default();
         assert!(health.summary().is_none());
-        health.begin(["a".to_owned(), "b".to_owned()].into_iter());
+        health.add("a");
+        health.add("b");
         health.note("a", Step::Log, Err("no route".into()));
         health.note("b", Step::Test, Err("a piece is missing".into()));
         let after = |time| health.summary_at(Instant::now() + time).unwrap();

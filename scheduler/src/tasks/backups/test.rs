@@ -1,14 +1,16 @@
 //! When the backups are tested, and what follows from the outcome.
 
-use rebound_core::types::{Index, SECOND};
+use rebound_core::types::{Index, SECOND, Time};
 use rebound_service::backend::Name;
 
 use super::Copier;
 use super::health::Step;
 use crate::drivers::backups::{Test, TestOutcome};
 
-/// After a test that has not passed, the next one comes after this many seconds at most.
+/// After a test that has failed, the next one comes after this many seconds at most.
 const RETRY_S: u64 = 6 * 3600;
+/// The same after one that was interrupted, unless it was the first. Servers that restart one by one are done by then.
+const RESUME_S: u64 = 600;
 
 impl Copier<'_> {
     /// Returns the outcome, if a test has run. One that is skipped stays due.
@@ -17,7 +19,9 @@ impl Copier<'_> {
         let every = self.server.config.backups.test_every_s;
         let due = head.test.as_ref().map_or(0, |test| match test.outcome {
             TestOutcome::Passed => test.at.0 + every * SECOND,
-            _ => test.at.0 + every.min(RETRY_S) * SECOND,
+            TestOutcome::Begun if head.proven.is_none() => 0,
+            TestOutcome::Begun => test.at.0 + every.min(RESUME_S) * SECOND,
+            TestOutcome::Failed(_) => test.at.0 + every.min(RETRY_S) * SECOND,
         });
         if at.0 < due || head.files_index < head.index || head.index < head.full.index {
             return Ok(None);
@@ -34,7 +38,7 @@ impl Copier<'_> {
         };
         self.update_head(|head| head.test = Some(Test { at, outcome }))
             .await?;
-        let tested = self.test(head.index).await;
+        let tested = self.test(head.index, head.full.at).await;
         self.server.places.clean_up().await;
         self.note(Step::Test, tested.clone());
         let outcome = tested.map_or_else(TestOutcome::Failed, |()| TestOutcome::Passed);
@@ -57,12 +61,16 @@ impl Copier<'_> {
         Ok(Some(outcome))
     }
 
-    async fn test(&self, index: Index) -> Result<(), String> {
+    async fn test(&self, index: Index, full_at: Time) -> Result<(), String> {
         let found = self
             .server
             .places
             .test(self.settings, &self.history.id, index)
             .await?;
+        // A lost file fails each test, and must not keep all backups for ever. A bad full backup is named by its path.
+        if !found.problems.iter().any(|why| why.contains("full/")) {
+            self.head.lock().await.proven = Some(full_at);
+        }
         if found.problems.is_empty() {
             return Ok(());
         }
