@@ -115,6 +115,11 @@ class Site:
         applied = cluster.leader().health()["applied"]
         until("the backups catch up", lambda: self.head().get("files_index", 0) >= applied, PATIENCE)
 
+    def accept(self, cluster: Cluster) -> None:
+        """Lets the backups begin anew in the emptied folder."""
+        until("the alarm", lambda: "backup accept" in cluster.leader().log.read_text(), PATIENCE)
+        cluster.run("operator", "backup", "accept", self.place)
+
     def tested(self) -> None:
         until("a test restore", lambda: (self.head().get("test") or {}).get("outcome") == "passed", PATIENCE)
 
@@ -369,6 +374,7 @@ def test_backups_go_on_after_a_hole_and_after_their_deletion(site: Site) -> None
     (history,) = site.place.iterdir()
     full = site.head()["full"]
     history.rename(site.folder / "deleted")
+    site.accept(cluster)
     until("a new full backup", lambda: site.head().get("full", full) != full, PATIENCE)
     site.tested()
     site.copied(cluster)
@@ -459,6 +465,7 @@ def test_a_large_state_and_a_long_log_go_in_several_pieces(site: Site) -> None:
     assert answer(*site.verify())["full_index"] == site.head()["full"]["index"]
     site.place.rename(site.folder / "emptied")
     site.place.mkdir(exist_ok=True)
+    site.accept(old)
     until("a new full backup", lambda: site.pieces("full/*/*-last"), PATIENCE)
     site.tested()
     old.servers[0].kill()

@@ -11,7 +11,7 @@ tests="$(cd "$1" && CARGO_BUILD_BUILD_DIR="$2" CARGO_TARGET_DIR="$2/planted" \
   cargo test --release --locked --config .config/quick.toml -p rebound-visits --lib --no-run --message-format json-render-diagnostics |
   sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -1)"
 # passes BUG SEED
-passes() { REBOUND_PLANT="$1" FIRST="$2" SEEDS=1 "$tests" visits_come_through_storms 2>&1; }
+passes() { REBOUND_PLANT="$1" FIRST="$2" SEEDS=1 "$tests" visits_come_through 2>&1; }
 "$tests" refusals:: >/dev/null || { echo "  the tests fail even without a bug"; exit 1; }
 for bug in $bugs; do
   if ! REBOUND_PLANT="$bug" "$tests" refusals:: >/dev/null 2>&1; then

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rebound_core::types::Index;
+use rebound_core::types::{Index, SECOND};
 use rebound_scheduler::Config;
 use rebound_scheduler::config::PlaceConfig;
 use rebound_scheduler::drivers::backups::{self, Authority, Cipher, Place, Recovery, Source, Storage, Until};
@@ -16,7 +16,7 @@ use rebound_service::backend::{Digest, Name, SHARDS};
 
 use crate::device::{Device, Objects, keys};
 use crate::process::Process;
-use crate::world::{DAY, new_folder, note};
+use crate::world::{new_folder, note};
 
 #[derive(Clone)]
 pub struct Vault {
@@ -28,7 +28,7 @@ pub struct Vault {
 impl Vault {
     async fn call<T>(&self, effect: impl FnOnce(&mut Objects) -> T) -> Result<T, String> {
         match &self.process {
-            Some(process) => self.device.call(process, DAY, effect).await,
+            Some(process) => self.device.call(process, 20 * SECOND, effect).await,
             None => Ok(effect(&mut self.device.objects())),
         }
     }
@@ -53,6 +53,7 @@ impl Storage for Vault {
 
     async fn get(&self, key: String) -> Result<Option<Vec<u8>>, String> {
         let found = self.call(|all| all.get(&key).cloned()).await?;
+        self.device.gives(&key)?;
         Ok(found.map(|content| self.device.as_read(content).to_vec()))
     }
 

@@ -1,4 +1,4 @@
-//! What must hold when the faults have ended. `README.md` lists W1 to W5.
+//! What must hold when the faults have ended. `README.md` lists W1 to W6.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ const EXPIRY_SLACK: u64 = 8 * HOUR;
 pub type Reports = BTreeMap<(&'static str, String, u64), (u64, Report)>;
 
 /// W1: each photo that should be there at the time `at`, and each other file in use, is readable. Or else `may_be_lost`
-/// excuses it, and an alarm names it. Head office then rebuilds lost facts.
+/// excuses it, and it is put back or an alarm names it. Head office then rebuilds lost facts.
 pub async fn files(cluster: &Cluster, ledger: &Ledger, at: u64, may_be_lost: impl Fn(&Digest) -> bool) {
     let mut unreadable = Vec::new();
     for ((tenant, visit, id), photo) in ledger {
@@ -55,6 +55,10 @@ pub async fn files(cluster: &Cluster, ledger: &Ledger, at: u64, may_be_lost: imp
     let alarms = App::vitals(cluster).await.losses;
     let named = |alarm: &String| Name::at(alarm.rsplit(' ').next()?).map(|name| name.digest);
     for &digest in &unreadable {
+        if may_be_lost(&digest) && !is_missed(cluster, ledger, digest).await {
+            note("a lost file is back", digest);
+            continue;
+        }
         assert!(may_be_lost(&digest), "W1: file {digest} is lost without a cause");
         assert!(
             alarms.iter().any(|alarm| named(alarm) == Some(digest)),
@@ -87,8 +91,28 @@ pub async fn files(cluster: &Cluster, ledger: &Ledger, at: u64, may_be_lost: imp
     }
 }
 
+/// True if no holder can give a file, although it is a photo or in use.
+async fn is_missed(cluster: &Cluster, ledger: &Ledger, digest: Digest) -> bool {
+    let mut is_used = ledger.values().any(|photo| Digest::of(&photo.content) == digest);
+    for tenant in TENANTS {
+        is_used |= used_files(&App::office(cluster, tenant))
+            .await
+            .contains(&digest.to_string());
+    }
+    is_used && !held(cluster).contains(&digest)
+}
+
+/// The digests of all that the holders can give. No server notices this look.
+pub fn held(cluster: &Cluster) -> BTreeSet<Digest> {
+    let all = cluster
+        .holders()
+        .into_iter()
+        .flat_map(|holder| holder.readable().into_values());
+    all.map(|content| Digest::of(&content)).collect()
+}
+
 /// The digests of a tenant's pack shots, learnt pictures and facts.
-async fn used_files(app: &App<'_>) -> Vec<String> {
+pub async fn used_files(app: &App<'_>) -> Vec<String> {
     let catalogue = found(call!(app, Shelf.read_catalogue, ReadCatalogueRequest {}));
     let products = catalogue
         .into_iter()

@@ -28,6 +28,8 @@ pub struct Setup {
     pub log_keep: u64,
     /// Followers get cut entries, as beside a large history, and no snapshots.
     pub has_archive: bool,
+    /// TOML that goes on from the section `backups`. By default, backups expire soon.
+    pub settings: &'static str,
 }
 
 impl Setup {
@@ -37,13 +39,14 @@ impl Setup {
         has_backups: false,
         log_keep: LOG_KEEP_ENTRIES,
         has_archive: false,
+        settings: "keep_days = 1\nfull_every_s = 40_000\ntest_every_s = 150_000",
     };
     pub const ONE: Setup = Setup {
         servers: 1,
         ..Setup::THREE
     };
 
-    /// The settings of a server with a new data directory. Backups expire soon.
+    /// The settings of a server with a new data directory.
     fn config(self, id: u64) -> Config {
         let addresses = |id| format!("client = '127.0.0.{id}:1', peer = '127.0.0.{id}:2'");
         let members = (1..=self.servers).map(|id| format!("{{id = {id}, {}}},", addresses(id)));
@@ -54,13 +57,12 @@ impl Setup {
             listen = {{{}, http = '127.0.0.{id}:3'}}
             members = [{}]
             [backups]
-            keep_days = 1
-            full_every_s = 40_000
-            test_every_s = 150_000
-            place = [{{url = 's3://backups/', kms_key = 'alias/backups'}}]",
+            place = [{{url = 's3://backups/', kms_key = 'alias/backups'}}]
+            {}",
             new_folder().display(),
             addresses(id),
-            String::from_iter(members)
+            String::from_iter(members),
+            self.settings
         );
         Config::parse(&text, Path::new("server.toml")).unwrap()
     }

@@ -30,11 +30,28 @@ pub struct Device {
     spell: Mutex<Option<(Trouble, u64, u64)>>,
     /// Which of the next calls it refuses. The very next one is 0.
     pub refuses: Mutex<Range<usize>>,
+    /// The object that it lists, and lets nobody read.
+    pub withheld: Mutex<Option<String>>,
 }
 
 impl Device {
     pub fn objects(&self) -> MutexGuard<'_, Objects> {
         self.objects.lock().unwrap()
+    }
+
+    /// Fails for the object that is withheld.
+    pub fn gives(&self, path: &str) -> Result<(), String> {
+        if self.withheld.lock().unwrap().as_deref() == Some(path) {
+            return Err("access is denied".to_owned());
+        }
+        Ok(())
+    }
+
+    /// The objects that can be read.
+    pub fn readable(&self) -> Objects {
+        let mut all = self.objects().clone();
+        all.retain(|path, _| self.gives(path).is_ok());
+        all
     }
 
     pub fn suffer(&self, trouble: Trouble, percent: u64, time: u64) {

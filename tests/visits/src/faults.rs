@@ -157,7 +157,9 @@ impl Storm {
             }
             Fault::HarmAllCopies => self.ruin(cluster, ledger)?,
             Fault::HarmPiece => {
-                let path = pick(cluster.backups.objects().keys().filter(|path| *path != KEY))?.clone();
+                // Only an admin can mend a place without its key, or without both its head and its identity.
+                let is_fair = |path: &&String| *path != KEY && !path.contains("/identity-");
+                let path = pick(cluster.backups.objects().keys().filter(is_fair))?.clone();
                 harm(&cluster.backups, &path, "a piece is harmed");
                 self.unsaved
                     .extend(path.rsplit(['/', '-']).next()?.parse::<Digest>());
@@ -208,7 +210,7 @@ impl Storm {
 }
 
 /// Loses an object, or damages it.
-fn harm(device: &Device, path: &str, event: &'static str) {
+pub fn harm(device: &Device, path: &str, event: &'static str) {
     let mut all = device.objects();
     let kept = all.remove(path).filter(|_| chance(50));
     note(

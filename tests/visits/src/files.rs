@@ -64,6 +64,7 @@ impl Holder for Own {
 
     async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError> {
         let found = self.call(|all| all.get(&name.path()).cloned()).await?;
+        self.device.gives(&name.path()).map_err(FileError::Unavailable)?;
         Ok(found.map(|content| parts(self.device.as_read(content))))
     }
 

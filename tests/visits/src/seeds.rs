@@ -24,7 +24,7 @@ use crate::world::{DAY, HOUR, MINUTE, Trace, chance, now, pass, pick, simulate, 
 
 const WORKING_DAYS: usize = 3;
 /// A run of several seeds proves little unless it has seen all of this.
-const EXPECTED: [&str; 20] = [
+const EXPECTED: [&str; 19] = [
     "past visits are looked up",
     "a rep repeats",
     "a rep replaces",
@@ -40,7 +40,6 @@ const EXPECTED: [&str; 20] = [
     "one copy is harmed",
     "a piece is harmed",
     "a report arrives again",
-    "an alarm names a loss",
     "a photo has expired",
     "an unused file is deleted",
     "a piece expires",
@@ -186,6 +185,11 @@ fn number(name: &str, default: u64) -> u64 {
 
 #[test]
 fn visits_come_through_storms() {
+    run_seeds("fuzz-visits", run, &EXPECTED);
+}
+
+/// Runs the chosen seeds. `target` is the one of `make` that does so. Many seeds must see all `expected` events.
+pub fn run_seeds(target: &str, run: fn(u64) -> Trace, expected: &[&'static str]) {
     let (first, count) = (number("FIRST", 1), number("SEEDS", 6));
     let (mut seen, mut failed) = (BTreeMap::<_, u64>::new(), Vec::new());
     for seed in first..first + count {
@@ -195,7 +199,7 @@ fn visits_come_through_storms() {
                 .into_iter()
                 .for_each(|(event, times)| *seen.entry(event).or_default() += times),
             Err(_) => {
-                println!("repeat it with: make fuzz-visits FIRST={seed} SEEDS=1 TRACE=1");
+                println!("repeat it with: make {target} FIRST={seed} SEEDS=1 TRACE=1");
                 failed.push(seed);
             }
         }
@@ -203,7 +207,7 @@ fn visits_come_through_storms() {
     seen.iter()
         .for_each(|(event, times)| println!("{times:>9}  {event}"));
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    let unseen = Vec::from_iter(EXPECTED.into_iter().filter(|event| !seen.contains_key(event)));
+    let unseen = Vec::from_iter(expected.iter().copied().filter(|event| !seen.contains_key(event)));
     assert!(
         count < 30 || unseen.is_empty(),
         "no seed has seen that {unseen:?}"

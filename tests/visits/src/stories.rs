@@ -5,7 +5,7 @@ use rebound_core::command::Finish;
 use rebound_core::limits::{ANSWERS_QUIET, REPORTS_AT_ONCE};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;
-use rebound_service::backend::Digest;
+use rebound_service::backend::{Digest, Name};
 use rebound_service::{ApiError, ErrorCode};
 use rebound_shelf::report::Report;
 use rebound_shelf_service::insight::Insight;
@@ -14,7 +14,8 @@ use rebound_shelf_service::shelf::Shelf;
 use crate::app::{App, call};
 use crate::checks;
 use crate::cluster::{Cluster, Setup};
-use crate::device::Trouble;
+use crate::device::{Trouble, damaged};
+use crate::files::whole;
 use crate::shop::{self, TENANTS};
 use crate::world::{DAY, HOUR, MINUTE, now, pass, simulate, wait};
 
@@ -315,7 +316,7 @@ fn bad_reads_do_not_destroy_the_only_copy() {
 }
 
 #[test]
-fn what_the_store_loses_raises_an_alarm_and_stays_in_the_backups() {
+fn what_the_store_loses_raises_an_alarm_until_it_comes_back_from_the_backups() {
     story(
         Setup {
             has_backups: true,
@@ -324,8 +325,9 @@ fn what_the_store_loses_raises_an_alarm_and_stays_in_the_backups() {
         async |cluster, app| {
             app.monday(1).await;
             wait(MINUTE).await;
-            let files = std::mem::take(&mut *cluster.holders()[0].objects());
-            pass(4 * DAY).await;
+            cluster.holders()[0].objects().clear();
+            cluster.backups.suffer(Trouble::Refuses, 100, 3 * HOUR);
+            pass(2 * HOUR).await;
             let shots = shop::catalogue(app.tenant, 1).1;
             assert_eq!(
                 App::vitals(cluster).await.lost as usize,
@@ -333,14 +335,14 @@ fn what_the_store_loses_raises_an_alarm_and_stays_in_the_backups() {
                 "with the photo and its facts"
             );
 
+            pass(4 * DAY).await;
             let place = cluster.backups.objects().clone();
             let (restored, _) = Cluster::restore(place).await.unwrap();
             let there = App::office(&restored, app.tenant);
             assert_eq!(there.photo("monday", "0").await, Some(blank()));
             assert!(there.file(&Digest::of(&shots[0]).to_string()).await.is_some());
 
-            cluster.holders()[0].objects().extend(files);
-            pass(2 * HOUR).await;
+            assert_eq!(app.photo("monday", "0").await, Some(blank()));
             assert_eq!(App::vitals(cluster).await.lost, 0);
         },
     );
@@ -361,6 +363,64 @@ fn a_restore_that_goes_beyond_the_head_warns_of_the_files_that_it_may_lack() {
             place.extend(later.into_iter().filter(|(path, _)| path.contains("/log/")));
             let problems = Cluster::restore(place).await.unwrap().1.problems;
             assert!(problems.concat().contains("may be missing"), "{problems:?}");
+        },
+    );
+}
+
+#[test]
+fn damage_that_a_follower_saw_outlasts_a_restart_until_the_photo_is_sent_again() {
+    story(
+        Setup {
+            has_bucket: true,
+            ..Setup::THREE
+        },
+        async |cluster, app| {
+            app.monday(1).await;
+            // The next scrub is far off then.
+            pass(HOUR).await;
+            let bucket = cluster.holders()[0];
+            let path = bucket
+                .readable()
+                .into_keys()
+                .find(|path| path.starts_with('~'))
+                .unwrap();
+            bucket.objects().insert(path.clone(), damaged(&blank()));
+            let leader = cluster.machines.leader().unwrap().id;
+            let follower = cluster.machines.running().find(|one| one.id != leader).unwrap();
+            let parts = follower.holder.get(&Name::at(&path).unwrap()).await.unwrap();
+            assert!(whole(parts.unwrap()).await.is_err());
+
+            cluster
+                .machines
+                .running()
+                .for_each(|server| server.process.kill());
+            cluster.revive();
+            wait(30 * SECOND).await;
+            assert_eq!(
+                App::vitals(cluster).await.losses,
+                [format!("a photo is lost: {path}")]
+            );
+            assert!(app.upload("monday", "0", "", &blank()).await.unwrap().repeated);
+            assert_eq!(app.photo("monday", "0").await, Some(blank()));
+            assert_eq!(App::vitals(cluster).await.lost, 0);
+        },
+    );
+}
+
+#[test]
+fn a_new_leader_knows_how_far_a_place_is_behind() {
+    story(
+        Setup {
+            has_backups: true,
+            ..Setup::THREE
+        },
+        async |cluster, _| {
+            cluster.backups.suffer(Trouble::Refuses, 100, DAY);
+            pass(2 * HOUR).await;
+            cluster.machines.leader().unwrap().process.kill();
+            wait(10 * SECOND).await;
+            let lag = App::vitals(cluster).await.backup_lag_us.unwrap();
+            assert!(lag.abs_diff(2 * HOUR) < 2 * MINUTE, "{lag}");
         },
     );
 }
