@@ -247,6 +247,11 @@ fuzz-visits: setup ## Whole visits with uploads, reports, facts and backups in s
 	@echo "fuzz-visits: $(SEEDS) seeds from $(FIRST) on, a few seconds each."
 	@$(ENV) FIRST=$(FIRST) SEEDS=$(SEEDS) cargo test $(CARGO_FLAGS) -p rebound-visits --lib visits_come_through_storms -- --nocapture
 
+.PHONY: fuzz-backups
+fuzz-backups: setup ## One object of the file store or the backups is removed, damaged or withheld; options as for fuzz-visits
+	@echo "fuzz-backups: $(SEEDS) seeds from $(FIRST) on."
+	@$(ENV) FIRST=$(FIRST) SEEDS=$(SEEDS) cargo test $(CARGO_FLAGS) -p rebound-visits --lib visits_come_through_any_one_mishap -- --nocapture
+
 .PHONY: planted
 planted: setup ## Builds with bugs on purpose, each of which the simulator or tests must find; 15 to 30 minutes
 	@echo "planted: builds with planted bugs, apart from the good binaries, and hunts each, 200 seeds at most. 15 to 30 minutes."

@@ -21,6 +21,7 @@ mod market;
 mod queue;
 mod reports;
 mod roll;
+mod shared;
 mod sleep;
 mod tls;
 

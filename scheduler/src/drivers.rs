@@ -4,6 +4,7 @@ pub mod backup;
 pub mod backups;
 pub mod cloud;
 pub mod credentials;
+pub mod disk;
 pub mod files;
 pub mod memory;
 pub mod peers;

@@ -242,6 +242,8 @@ impl Node {
             self.publish_status();
             self.stop_when_resigned();
         }
+        // The last copy to the backups needs the last applied entry.
+        self.publish_status();
         self.stop().await;
     }
 
@@ -320,10 +322,14 @@ impl Node {
                 if !answering.is_closed() {
                     let _ = answering.send(telemetry::Reading {
                         vitals: self.replica.vitals(),
+                        alarms: self.roster.conditions().alarms(),
                         others: self.roster.others(),
                         silent: self.peers.out_of_reach().into_keys().collect(),
                     });
                 }
+            }
+            Message::Control(Control::LimitUse(answering)) => {
+                let _ = answering.send(self.replica.state().limit_use());
             }
             Message::Control(Control::Stop) => self.resign(),
             Message::Peer(message) => inputs.push(Input::Peer(message)),
@@ -428,7 +434,7 @@ impl Node {
     fn publish_status(&mut self) {
         let now = Instant::now();
         let busy = self.replica.wake_at() <= self.clock.now().mono;
-        if busy && now.duration_since(self.status_at) < STANDING_EVERY {
+        if busy && !self.stopping && now.duration_since(self.status_at) < STANDING_EVERY {
             return;
         }
         self.status_at = now;

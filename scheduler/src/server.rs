@@ -36,7 +36,7 @@ use crate::drivers::store::StoreError;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
 use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
-use crate::tasks::{backups, cloudwatch, notices, roll};
+use crate::tasks::{alarms, backups, cloudwatch, notices, roll};
 use crate::telemetry;
 
 mod account;
@@ -139,8 +139,10 @@ impl Server {
         }));
         users.update(replica.state());
         let holders = ConfiguredHolders::open(&config, roster.clone()).map_err(StartError::Files)?;
+        let monitor = alarms::Monitor::start(config.clone(), roster.clone(), holders.folder.clone(), &handle);
         let (own_copies, files) = (holders.own.clone(), Files::new(holders));
         let host = ThisServer {
+            monitor,
             config: config.clone(),
             roster: roster.clone(),
             credentials: credentials.clone(),
@@ -223,7 +225,13 @@ impl Server {
         if let Some(to) = &config.cloudwatch {
             // Alarms need a name that is known before the cluster begins, and that outlasts a restore.
             let cluster = config.cloud.cluster_tag(roster.cluster());
-            tokio::spawn(cloudwatch::export(to.clone(), cluster, handle.clone(), backups));
+            tokio::spawn(cloudwatch::export(
+                to.clone(),
+                cluster,
+                handle.clone(),
+                roster.clone(),
+                backups,
+            ));
         }
 
         let ((stop, stopped), (drain, is_draining)) = (watch::channel(false), watch::channel(false));
@@ -391,6 +399,7 @@ pub fn main_as(mut config: Config, start: &Start, pages: PageFiles, build: Build
     // SAFETY: `umask` only sets the file mode mask of this process.
     unsafe { libc::umask(0o077) };
     raise_open_files();
+    rebound_tls::bypass_proxy();
     telemetry::install();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -469,7 +478,7 @@ async fn dismissal(mut told: watch::Receiver<Option<String>>) -> String {
 
 fn fail(error: &StartError) -> End {
     tracing::error!(%error, "server did not start");
-    eprintln!("error: {error}");
+    eprintln!("error: {}", rebound_alarms::with_remedy(error));
     match error {
         StartError::Recover(RecoverError::OtherVersion(_)) | StartError::Store(StoreError::Newer(_)) => {
             End::OtherVersion

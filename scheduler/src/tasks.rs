@@ -1,5 +1,6 @@
 //! Background work that feeds the node with news from the cloud, or exports what the node knows.
 
+pub mod alarms;
 pub mod backups;
 pub mod cloudwatch;
 pub mod market;

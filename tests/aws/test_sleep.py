@@ -89,7 +89,7 @@ def it_wakes_with_no_command(world: World, evening: datetime) -> None:
     world.wait_for_servers()
     wait_for_photos(world, 5)
     assert not any(job["late"] for job in world.json("job", "list"))
-    print(world.rebound("check", "--warning", "backup=off"))
+    print(world.rebound("check", "--warning", "backup=off,disk=off,memory=off"))
 
     mail = world.until("the daily report", inbox.mails)[0]["Message"]
     print(mail)

@@ -152,6 +152,10 @@ impl Operator for Service {
         Err(tonic::Status::unimplemented("not of this test"))
     }
 
+    async fn forget_place(&self, _: Request<ForgetPlaceRequest>) -> Answer<ForgetPlaceReply> {
+        Err(tonic::Status::unimplemented("not of this test"))
+    }
+
     async fn accept_clock(&self, request: Request<AcceptClockRequest>) -> Answer<AcceptClockReply> {
         self.serve("accept_clock", request, |_, _| {
             Ok(AcceptClockReply {

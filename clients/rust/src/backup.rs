@@ -2,12 +2,15 @@
 //! decided.
 
 use rebound_proto::limits::FRAME_BYTES_MAX;
-use rebound_proto::v1::{BackupRequest, FlightPart, FlightsRequest, SnapshotFrame};
+use rebound_proto::v1::{
+    BackupRequest, FlightPart, FlightsRequest, ForgetPlaceReply, ForgetPlaceRequest, SnapshotFrame,
+};
 use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
 use super::fleet::fleet;
 use super::{Client, ClientError};
+use crate::call::Idempotent;
 use crate::limits::CONNECT_TIMEOUT;
 use crate::{one_try, operator};
 
@@ -37,6 +40,19 @@ impl Client {
             client.backup(request).await
         };
         self.ask_one(address, ask).await
+    }
+
+    /// Makes the cluster forget a place for automatic backups. If it `ends`, it must have left the settings. Otherwise it
+    /// must be empty or replaced, and backups begin anew there. Not retried if the outcome is unknown.
+    pub async fn forget_place(&self, place: &str, ends: bool) -> Result<ForgetPlaceReply, ClientError> {
+        let make = |_| ForgetPlaceRequest {
+            place: place.to_owned(),
+            ends,
+        };
+        self.call(Idempotent::No, self.limits(), make, |c, r| async {
+            operator(c).forget_place(r).await
+        })
+        .await
     }
 
     /// Downloads recordings of what the policy saw and decided while the server at `address` was the leader.

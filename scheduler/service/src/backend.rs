@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rebound_core::state::Member;
+use rebound_core::state::{LimitUse, Member};
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
 use rebound_tls::Authority;
@@ -19,6 +19,7 @@ pub use crate::error::{ApiError, ErrorCode, overloaded};
 mod account;
 mod daily;
 mod files;
+pub mod incidents;
 mod kept;
 mod node;
 mod rolling;
@@ -84,6 +85,8 @@ pub trait Host: Send + Sync {
     fn certificate_until_us(&self) -> u64;
     /// How the automatic backups are doing; `None` unless this server saves some.
     fn backups(&self) -> Option<BackupHealth>;
+    /// The alarms of all servers, with those for the limits of the `state`. The worst come first.
+    fn alarms(&self, state: &[LimitUse]) -> Vec<v1::Alarm>;
     /// True if a server has connected with its certificate.
     fn has_joined(&self, id: ReplicaId) -> bool;
     /// The files of this server's flight recordings, the oldest first. Blocks.
@@ -105,8 +108,12 @@ pub trait Host: Send + Sync {
 }
 
 /// How the automatic backups are doing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct BackupHealth {
+    /// The promised places that this server's settings lack.
+    pub dropped: Vec<String>,
+    /// The places that are empty, or are others than the cluster knows.
+    pub replaced: Vec<String>,
     /// The age of the newest state that all places have.
     pub lag: Duration,
     /// A sentence for each failed test restore, and for each step that keeps failing.

@@ -17,7 +17,7 @@ pub use crate::principal::{Login, Principal};
 pub const DEFAULT_ENVIRONMENT: &str = "default";
 /// The environment of pings, which only increment a counter to test whether the cluster commits. A caller who sees only
 /// its own environment pings in that environment instead.
-pub(crate) const PROBE_ENVIRONMENT: &str = "_probe";
+pub const PROBE_ENVIRONMENT: &str = "_probe";
 
 /// Which environments the answer to a call may show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

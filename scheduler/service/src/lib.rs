@@ -17,6 +17,7 @@ pub mod jobs;
 pub mod operator;
 pub mod pauses;
 pub mod peers;
+pub mod promises;
 pub mod webhooks;
 
 mod call;
@@ -32,7 +33,7 @@ mod routes;
 mod service;
 mod tenant;
 
-pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, Principal, Scope};
+pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, PROBE_ENVIRONMENT, Principal, Scope};
 pub use error::{ApiError, ErrorCode};
 pub use routes::rules;
 pub use service::Service;

@@ -17,6 +17,7 @@ use crate::backend::{Consistency, Origin};
 use crate::calls;
 use crate::context::{CallContext, PROBE_ENVIRONMENT, Scope};
 use crate::error::ApiError;
+use crate::promises::forget_place;
 use crate::service::Service;
 
 mod backup;
@@ -33,6 +34,7 @@ calls! {
     Operator(Service);
     "Operator/Status", WATCH => status(v1::StatusRequest) -> v1::StatusReply;
     "Operator/Backup", ADMIN => backup(v1::BackupRequest) -> BackupFrames;
+    "Operator/ForgetPlace", ADMIN => forget_place(v1::ForgetPlaceRequest) -> v1::ForgetPlaceReply;
     "Operator/Ping", READ => ping(v1::PingRequest) -> v1::PingReply;
     "Operator/Workers", OVERVIEW => workers(v1::WorkersRequest) -> v1::WorkersReply;
     "Operator/DrainWorker", ADMIN => drain_worker(v1::DrainWorkerRequest) -> v1::DrainWorkerReply;

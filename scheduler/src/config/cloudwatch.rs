@@ -17,7 +17,8 @@ pub struct CloudWatchConfig {
     /// The CloudWatch namespace of the metrics.
     #[serde(default = "namespace")]
     pub namespace: String,
-    /// Send the metrics of the load, for each second. Without them only those of backups are sent, once a minute.
+    /// Send the metrics of the load, for each second. Without them only those of backups and alarms are sent, once a
+    /// minute.
     #[serde(default = "yes")]
     pub load: bool,
     /// Address of a local stand-in for CloudWatch, for tests; must be on loopback.

@@ -37,6 +37,7 @@ mod verified;
 
 pub use backup::{OfflineFiles, in_use};
 pub use configured::ConfiguredHolders;
+pub use folder::Folder;
 pub(crate) use folder::{absent, free_bytes};
 pub use holder::{Holder, Holders};
 pub(crate) use peer::lists;

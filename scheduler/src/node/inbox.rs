@@ -8,7 +8,7 @@ use bytes::Bytes;
 use rebound_core::limits::REQUEST_TIMEOUT_MAX;
 use rebound_core::replica::{Answer, Input, Request, WorkerMessage};
 use rebound_core::reply::RequestError;
-use rebound_core::state::State;
+use rebound_core::state::{LimitUse, State};
 use rebound_core::types::{Caller, ReplicaId, TraceId, WorkerId};
 use rebound_service::backend::{self, Backup, Loader, NodeStatus, Origin, overloaded};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -201,6 +201,13 @@ impl Handle {
         answer.await.ok()
     }
 
+    /// Like [`Handle::reading`], but only for the use of the state's limits, which costs less.
+    pub async fn limit_use(&self) -> Option<Vec<LimitUse>> {
+        let (answering, answer) = oneshot::channel();
+        self.control.send(Control::LimitUse(answering)).ok()?;
+        answer.await.ok()
+    }
+
     /// A channel that holds this server's latest status, and reports when the status has changed.
     pub fn watch(&self) -> watch::Receiver<NodeStatus> {
         self.status.clone()
@@ -232,6 +239,8 @@ pub enum Control {
     Totals(oneshot::Sender<Totals>),
     /// A caller wants a [`Reading`] of the current state.
     Reading(oneshot::Sender<Reading>),
+    /// A caller wants the use of the state's limits.
+    LimitUse(oneshot::Sender<Vec<LimitUse>>),
     /// This server must stop.
     Stop,
 }

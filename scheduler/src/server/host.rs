@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rebound_core::state::Member;
+use rebound_core::state::{LimitUse, Member};
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
 use rebound_service::backend::{ApiError, BackupHealth, Host, wall_us};
@@ -17,6 +17,7 @@ use crate::drivers::credentials::{self, ServerCredentials};
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::status::from_status;
 use crate::drivers::{peers, recording};
+use crate::tasks::alarms::Monitor;
 use crate::tasks::backups::Health;
 
 pub(super) struct ThisServer {
@@ -24,6 +25,7 @@ pub(super) struct ThisServer {
     pub roster: Arc<Roster>,
     pub credentials: ServerCredentials,
     pub backups: Health,
+    pub monitor: Arc<Monitor>,
 }
 
 #[tonic::async_trait]
@@ -97,6 +99,10 @@ impl Host for ThisServer {
 
     fn backups(&self) -> Option<BackupHealth> {
         self.backups.summary()
+    }
+
+    fn alarms(&self, state: &[LimitUse]) -> Vec<v1::Alarm> {
+        self.monitor.alarms(state)
     }
 
     fn has_joined(&self, id: ReplicaId) -> bool {

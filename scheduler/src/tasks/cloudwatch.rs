@@ -8,12 +8,14 @@ use rebound_alarms::Reminder;
 use rebound_aws::Access;
 use rebound_cloudwatch::{CloudWatch, Metric, SECONDS, Unit, monthly_usd, monthly_usd_by_the_minute};
 use rebound_core::types::{MicroUsd, SECOND};
+use rebound_proto::v1::alarm::Kind;
 use rebound_service::backend::{BackupHealth, Node as _};
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::backups::Health;
 use crate::config::CloudWatchConfig;
+use crate::drivers::peers::roster::Roster;
 use crate::node::{Handle, NodeStatus};
 use crate::telemetry::{self, Totals};
 
@@ -33,7 +35,13 @@ pub const FIGURES: usize = 11;
 const BACKUP_FIGURES: usize = 2;
 
 /// Exports metrics to CloudWatch whenever this server leads, until the server stops.
-pub async fn export(config: CloudWatchConfig, cluster: String, handle: Handle, backups: Health) {
+pub async fn export(
+    config: CloudWatchConfig,
+    cluster: String,
+    handle: Handle,
+    roster: Arc<Roster>,
+    backups: Health,
+) {
     let access = Access::or_local(config.address);
     let cloud = CloudWatch::new(&config.region, &config.namespace, &cluster, &access).await;
     let cloud = Arc::new(cloud);
@@ -57,6 +65,12 @@ pub async fn export(config: CloudWatchConfig, cluster: String, handle: Handle, b
             return;
         };
         let mut figures: Vec<Metric> = backups.summary().iter().flat_map(backup_metrics).collect();
+        // Without an alarm it is left out, and so costs nothing.
+        figures.extend(roster.conditions().alarms().first().map(|worst| Metric {
+            name: "AlarmLevel",
+            unit: Unit::Count,
+            value: if worst.kind() == Kind::Full { 2.0 } else { 1.0 },
+        }));
         if config.load {
             figures.extend(metrics(&now, sums, before.unwrap_or(sums)));
         } else if figures.is_empty() {

@@ -20,6 +20,7 @@ use rebound_service::backend::{Digest, Name, NodeError, Parts};
 use rebound_service::jobs::open_job;
 use rebound_service::{ApiError, CallContext, ErrorCode, calls};
 
+use crate::files::resent;
 use crate::service::ShelfService;
 use crate::shelf::{check_photos_of_rep, check_scene, job_of_visit};
 
@@ -60,7 +61,10 @@ async fn check(
         replaces: request.replaces,
         bytes: Some(request.bytes.max(1)),
     };
-    let known = service.read_more(call, query).await?.is_some();
+    let known = match service.read_more(call, query).await? {
+        Some(photo) => resent::lost(service, call.environment(), &photo).await.is_none(),
+        None => false,
+    };
     Ok(v1::CheckUploadReply { known })
 }
 
@@ -137,7 +141,11 @@ async fn add_once(
         replaces: photo.replaces.clone(),
         bytes: photo.file.map(|file| file.id.bytes.into()),
     };
-    match service.read_more(call, query).await? {
+    let known = service.read_more(call, query).await?;
+    if let (Some(known), Some(sent)) = (&known, photo.file) {
+        resent::put_back(service, call.environment(), known, sent).await?;
+    }
+    match known {
         Some(known) if known.sent.fingerprint == photo.fingerprint => return Ok(true),
         Some(_) => return Err(CommandError::Conflict { what: "photo" }.into()),
         None => {}

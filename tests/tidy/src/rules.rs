@@ -33,6 +33,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-tidy", "needs"),
     ("rebound-proto", ""),
     ("rebound-alarms", ""),
+    ("rebound-memory", ""),
     ("rebound-text", ""),
     ("rebound-jpeg", ""),
     ("rebound-strip", ""),
@@ -67,11 +68,11 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-agent-protocol", "text"),
     (
         "rebound-agent",
-        "agent-protocol alarms aws jpeg needs proto text tls",
+        "agent-protocol alarms aws jpeg memory needs proto text tls",
     ),
     (
         "rebound-scheduler",
-        "alarms api aws client cloudwatch core ec2 intake pricer proto service shelf shelf-service sqs text tls web",
+        "alarms api aws client cloudwatch core ec2 intake memory pricer proto service shelf shelf-service sqs text tls web",
     ),
     ("rebound-sim", "core pricer proto text"),
     ("rebound-world", "agent core intake pricer proto sim"),

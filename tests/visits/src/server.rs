@@ -159,6 +159,10 @@ impl Host for ThisServer {
     fn id(&self) -> ReplicaId {
         self.id
     }
+    /// They come from the real machine, so a seed would not repeat.
+    fn alarms(&self, _: &[rebound_core::state::LimitUse]) -> Vec<v1::Alarm> {
+        Vec::new()
+    }
     fn backups(&self) -> Option<BackupHealth> {
         self.health.summary()
     }

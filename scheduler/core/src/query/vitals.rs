@@ -8,7 +8,7 @@ use super::{Context, Overview, Query};
 use crate::leader::Leader;
 use crate::reply::CommandError;
 use crate::state::visits::REPORT;
-use crate::state::{Purpose, State, Subject};
+use crate::state::{LimitUse, Purpose, State, Subject};
 use crate::types::{EnvId, JobId, ReplicaId, Time, WorkerId};
 
 /// How many of an environment's undelivered reports are searched for the oldest one.
@@ -33,6 +33,8 @@ pub struct Vitals {
     pub is_braked: bool,
     /// True while photos will be late, and no machine may be bought for them.
     pub is_short: bool,
+    /// How much of each limit is used.
+    pub limits: Vec<LimitUse>,
 }
 
 /// The reports of one environment that wait to be sent.
@@ -71,6 +73,7 @@ impl Vitals {
             is_frozen: control.is_some_and(|control| control.frozen.is_some()),
             is_braked: control.is_some_and(|control| control.brake.is_some()),
             is_short: control.is_some_and(|control| control.shortage.is_some()),
+            limits: state.limit_use(),
         }
     }
 }

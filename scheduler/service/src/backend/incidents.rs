@@ -15,6 +15,7 @@ static INCIDENTS: Mutex<Incidents> = Mutex::new(Incidents::new());
 /// A failure that leaves no trace in the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failure {
+    BackupFolder,
     DamagedCopy,
     Delivery,
     Facts,
@@ -26,6 +27,7 @@ impl Failure {
     /// Its name in alarms, and how many raise one. A failover or a burst may cause a few of some.
     fn alarm(self) -> (&'static str, u64) {
         match self {
+            Failure::BackupFolder => ("looks at a folder that lacks the cluster's backups", 1),
             Failure::DamagedCopy => ("damaged copies of files", 1),
             Failure::Delivery => ("reports whose delivery was given up", 1),
             Failure::Facts => ("failures to keep head office's facts", 3),

@@ -30,6 +30,7 @@ pub(super) async fn vitals(
     Ok(v1::VitalsReply {
         lost: (damaged.len() + files) as u64,
         losses: damaged.into_iter().chain(sentences).take(LOSSES_NAMED).collect(),
+        alarms: host.alarms(&vitals.limits),
         leader: host.id().0,
         servers: host.members().len() as u64,
         silent_servers: silent.iter().map(|id| id.0).collect(),

@@ -162,6 +162,7 @@ pass_on! {
     workers(WorkersRequest) -> WorkersReply;
     drain_worker(DrainWorkerRequest) -> DrainWorkerReply;
     resume_worker(ResumeWorkerRequest) -> ResumeWorkerReply;
+    forget_place(ForgetPlaceRequest) -> ForgetPlaceReply;
     accept_clock(AcceptClockRequest) -> AcceptClockReply;
     environments(EnvironmentsRequest) -> EnvironmentsReply;
     set_environment(SetEnvironmentRequest) -> EnvironmentsReply;

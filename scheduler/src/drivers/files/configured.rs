@@ -27,7 +27,8 @@ const PASS_ON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// A bucket, or else the folders of all members.
 pub struct ConfiguredHolders {
-    folder: Arc<Folder>,
+    /// This server's folder. With a bucket it has only files that are on their way.
+    pub folder: Arc<Folder>,
     /// This server's own copies.
     pub own: Arc<dyn Holder>,
     /// If set, files are there and not in folders.

@@ -1,10 +1,8 @@
 //! This server's copies of files: the folder `files` in its data directory. Start with [`Folder`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::CString;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,7 +14,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::holder::Holder;
 use super::parts;
 use crate::config::FilesConfig;
+use crate::drivers::disk;
 use crate::telemetry;
+
+mod limit_use;
 
 /// Name of the folder in the data directory.
 const FOLDER: &str = "files";
@@ -62,7 +63,8 @@ pub(super) struct Received {
 
 impl Received {
     fn add(&mut self, part: Bytes) -> Result<(), FileError> {
-        self.folder.reserve(&self.name, part.len() as u64)?;
+        let reserved = self.folder.reserve(&self.name, part.len() as u64);
+        reserved.inspect_err(|why| self.note_refusal(why, part.len()))?;
         self.counted += part.len() as u64;
         self.waiting.push(part);
         Ok(())
@@ -139,6 +141,7 @@ impl Spool for Arriving {
     async fn write(&mut self, part: Bytes) -> Result<(), FileError> {
         let mut received = self.take()?;
         let room = received.folder.has_room(&received.name, UPLOADS_PERCENT);
+        let room = room.inspect_err(|why| received.note_refusal(why, part.len()));
         // The part may keep a much larger buffer alive.
         room.and_then(|()| received.add(Bytes::copy_from_slice(&part)))
             .inspect_err(|why| super::failed("upload", &received.name, why))?;
@@ -444,16 +447,7 @@ fn disk_has(path: &Path, bytes: u64) -> Result<(), FileError> {
 
 /// The free space of the disk with this path, in bytes.
 pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
-    let path = CString::new(path.as_os_str().as_bytes())?;
-    // SAFETY: the structure has only numbers, so zeros are valid. The path ends with a zero byte, and both outlive the
-    // call.
-    unsafe {
-        let mut disk: libc::statvfs = std::mem::zeroed();
-        if libc::statvfs(path.as_ptr(), &mut disk) != 0 {
-            return Err(io::Error::last_os_error());
-        }
-        Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
-    }
+    disk::used_and_free(path).map(|(_, free)| free)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use jiff::civil::Date;
 use rebound_insight::{Builder, Day, DayFiles, Days, Span, Stored, Table, export, files_to_merge, review};
 use rebound_service::backend::NodeError;
+use rebound_service::backend::incidents::{self, Failure};
 use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, ErrorCode};
 use rebound_shelf::read::Index;
@@ -346,5 +347,6 @@ impl Facts {
 
 pub(super) fn failed(environment: &str, why: &str, what: &str) {
     metrics::counter!("rebound_insight_failures_total").increment(1);
+    incidents::failed(Failure::Facts);
     tracing::warn!(environment, why, "{what}");
 }

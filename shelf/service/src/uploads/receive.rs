@@ -13,7 +13,7 @@ use rebound_core::reply::CommandError;
 use rebound_core::state::uploads::{UploadId, UploadedFile};
 use rebound_proto::limits::UPLOAD_BYTES_MAX;
 use rebound_proto::{UPLOAD_FORMAT_FIELD, v1};
-use rebound_service::backend::{Consistency, Digest, Name, Spool};
+use rebound_service::backend::{Consistency, Digest, Name, Spool, incidents};
 use rebound_service::{ApiError, CallContext, ErrorCode};
 use rebound_strip::{Format, HEAD_BYTES};
 use tokio::time::{Instant, timeout_at};
@@ -159,7 +159,8 @@ async fn strip_and_put(
         .node
         .read(call.origin(0), Consistency::Stale, GetUploadUsage)
         .await?;
-    check_quota(&usage, content.len() as u64)?;
+    check_quota(&usage, content.len() as u64)
+        .inspect_err(|why| incidents::rejected(call.environment(), why))?;
     let id = UploadId {
         at: usage.now,
         nonce: service.host.random(),
