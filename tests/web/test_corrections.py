@@ -169,6 +169,7 @@ def test_the_next_visit_does_not_repeat_a_corrected_mistake_on_real_shelves(
     wrong = visit(rep, first)
     assert facings(wrong, sku) > 1
     open_as_rep(phone, team, wrong.id)
+    expect(phone.get_by_text("These figures may be too high")).to_be_visible()
     phone.get_by_text("Products found").click()
     for name in [next(one[1] for one in products if one[0] == sku), "Pack 1", "Not in our catalogue", "Also these"]:
         tap(phone, name)

@@ -40,6 +40,24 @@ class CatalogueRevision(TypedDict):
     targets: int
 
 
+class CorrectionAuthor(TypedDict):
+    """
+    Somebody who has made corrections.
+    """
+
+    corrections: int
+    name: str
+    waiting: int
+
+
+class CorrectionUndone(TypedDict):
+    """
+    What an undo has changed.
+    """
+
+    revised: bool
+
+
 class FeedEntry(TypedDict):
     """
     A stored revision of a report.
@@ -121,37 +139,18 @@ class InsightComparison(TypedDict):
     value: float
 
 
-class InsightFigure(TypedDict):
-    """
-    A number with what it rests on.
-    """
-
-    before: NotRequired[float | None]
-    change: NotRequired[float | None]
-    count: NotRequired[int | None]
-    of: int
-    open: NotRequired[int | None]
-    same_stores: NotRequired[InsightComparison | None]
-    target: NotRequired[float | None]
-    value: float
-
-
 InsightPeriod: TypeAlias = Literal['week', 'month', 'all']
 
 
-class InsightRow(TypedDict):
-    """
-    The figures of one group in one period.
-    """
-
-    figures: dict[str, InsightFigure]
-    key: dict[str, str]
-    names: dict[str, str]
-    period: str
-
-
 InsightView: TypeAlias = Literal[
-    'distribution', 'availability', 'share', 'prices', 'execution', 'gaps', 'repeated'
+    'distribution',
+    'availability',
+    'share',
+    'prices',
+    'execution',
+    'gaps',
+    'repeated',
+    'accuracy',
 ]
 
 
@@ -585,6 +584,16 @@ class NewVisit(TypedDict):
     store: str
 
 
+class PackBox(TypedDict):
+    """
+    A box on a photo of a visit.
+    """
+
+    box: list[int]
+    job: str
+    task: int
+
+
 class PackPlace(TypedDict):
     """
     Where a pack is.
@@ -801,6 +810,57 @@ class ReportWarning(TypedDict):
     text: str
 
 
+ReviewHelp: TypeAlias = Literal[
+    'picture', 'newer-picture', 'another-side', 'look-alikes'
+]
+
+
+class ReviewMistake(TypedDict):
+    """
+    How a product has fared in the answers.
+    """
+
+    claimed: int
+    confused: int
+    help: ReviewHelp
+    missed: int
+    name: str
+    product: str
+
+
+class ReviewPeriod(TypedDict):
+    """
+    Which period to review.
+    """
+
+    day: NotRequired[str | None]
+    draw: NotRequired[bool | None]
+    period: NotRequired[str | None]
+
+
+class ReviewProduct(TypedDict):
+    """
+    A product, or only a brand. What is not known is empty.
+    """
+
+    brand: str
+    name: str
+    pictures: list[str]
+    size: str
+    sku: str
+
+
+ReviewStatus: TypeAlias = Literal['unchecked', 'too-few-answers', 'estimated']
+
+
+ReviewSubject: TypeAlias = Literal['facing', 'finding']
+
+
+ReviewVerdict: TypeAlias = Literal[
+    'product', 'brand', 'not-in-catalogue', 'not-a-pack', 'absent', 'cannot-tell'
+]
+
+
 class Session(TypedDict):
     """
     Who the caller is.
@@ -927,6 +987,23 @@ class VisitFindings(TypedDict):
     unanswered: int
 
 
+class VisitPack(TypedDict):
+    """
+    A pack on a photo.
+    """
+
+    brand: NotRequired[str | None]
+    candidates: list[str]
+    correction: NotRequired[str | None]
+    counted: bool
+    doubtful: bool
+    group: NotRequired[int | None]
+    place: PackBox
+    recognised: NotRequired[str | None]
+    row: int
+    sku: NotRequired[str | None]
+
+
 class VisitPhoto(TypedDict):
     """
     A photo of a visit.
@@ -1002,6 +1079,18 @@ class CatalogueList(TypedDict):
     catalogues: list[CatalogueRevision]
 
 
+class CorrectionSample(TypedDict):
+    """
+    A corrected pack.
+    """
+
+    height: int
+    photo_url: NotRequired[str | None]
+    place: PackBox
+    recognised: NotRequired[str | None]
+    width: int
+
+
 class GroupAnswer(TypedDict):
     """
     Says what the samples of a group are. It has either `sku` or `not_in_catalogue`.
@@ -1028,23 +1117,6 @@ class ImportPictures(TypedDict):
     read: int
     unmatched: list[str]
     without: list[str]
-
-
-InsightAnswer = TypedDict(
-    'InsightAnswer',
-    {
-        'by': list[str],
-        'changes': list[InsightRow],
-        'figures': list[str],
-        'from': str,
-        'invented': bool,
-        'period': InsightPeriod,
-        'rows': list[InsightRow],
-        'to': str,
-        'total': int,
-        'view': InsightView,
-    },
-)
 
 
 class InventoryGap(TypedDict):
@@ -1149,6 +1221,17 @@ class MapStory(TypedDict):
     links: list[MapLink]
     sentences: list[str]
     title: str
+
+
+class NewCorrection(TypedDict):
+    """
+    Says what some packs are.
+    """
+
+    add: NotRequired[bool | None]
+    label: str
+    places: NotRequired[list[PackBox] | None]
+    sku: NotRequired[str | None]
 
 
 class PackGroup(TypedDict):
@@ -1430,6 +1513,51 @@ class ResultPage(TypedDict):
     results: list[TaskResult]
 
 
+class ReviewAnswer(TypedDict):
+    """
+    What a reviewer sees.
+    """
+
+    brand: NotRequired[str | None]
+    sku: NotRequired[str | None]
+    verdict: ReviewVerdict
+
+
+class ReviewDraw(TypedDict):
+    """
+    A draw without an answer.
+    """
+
+    candidates: list[ReviewProduct]
+    counted: ReviewProduct
+    crops: list[str]
+    id: str
+    subject: ReviewSubject
+
+
+class ReviewEstimate(TypedDict):
+    """
+    What the review says about a figure.
+    """
+
+    answers: int
+    coverage: NotRequired[float | None]
+    high: NotRequired[float | None]
+    low: NotRequired[float | None]
+    status: ReviewStatus
+    unclear: int
+    value: NotRequired[float | None]
+
+
+class ReviewQueue(TypedDict):
+    """
+    The next draws of a period.
+    """
+
+    draws: list[ReviewDraw]
+    left: int
+
+
 class Task(TypedDict):
     """
     One photo of a job.
@@ -1471,6 +1599,33 @@ class VisitPage(TypedDict):
     visits: list[VisitSummary]
 
 
+class Correction(TypedDict):
+    """
+    What somebody has said about some packs.
+    """
+
+    added: bool
+    approved_by: NotRequired[str | None]
+    at: str
+    by: str
+    id: str
+    label: str
+    packs: int
+    samples: list[CorrectionSample]
+    sku: NotRequired[str | None]
+    visit: str
+
+
+class CorrectionList(TypedDict):
+    """
+    All authors, and the corrections of one.
+    """
+
+    authors: list[CorrectionAuthor]
+    corrections: list[Correction]
+    products: list[Product]
+
+
 class Import(TypedDict):
     """
     What an import would do, or has done.
@@ -1486,6 +1641,33 @@ class Import(TypedDict):
     revision: NotRequired[int | None]
     tables: list[ImportTable]
     warnings: list[ImportWarning]
+
+
+class InsightFigure(TypedDict):
+    """
+    A number with what it rests on.
+    """
+
+    before: NotRequired[float | None]
+    change: NotRequired[float | None]
+    count: NotRequired[int | None]
+    of: int
+    open: NotRequired[int | None]
+    review: NotRequired[ReviewEstimate | None]
+    same_stores: NotRequired[InsightComparison | None]
+    target: NotRequired[float | None]
+    value: float
+
+
+class InsightRow(TypedDict):
+    """
+    The figures of one group in one period.
+    """
+
+    figures: dict[str, InsightFigure]
+    key: dict[str, str]
+    names: dict[str, str]
+    period: str
 
 
 class Inventory(TypedDict):
@@ -1542,6 +1724,34 @@ class ReportPhotoShelf(TypedDict):
     shelf: ReportShelf | None
     task: int
     uri: str
+
+
+class VisitPackList(TypedDict):
+    """
+    The packs of a visit.
+    """
+
+    corrections: list[Correction]
+    packs: list[VisitPack]
+    products: list[Product]
+
+
+InsightAnswer = TypedDict(
+    'InsightAnswer',
+    {
+        'by': list[str],
+        'changes': list[InsightRow],
+        'figures': list[str],
+        'from': str,
+        'invented': bool,
+        'mistakes': NotRequired[list[ReviewMistake] | None],
+        'period': InsightPeriod,
+        'rows': list[InsightRow],
+        'to': str,
+        'total': int,
+        'view': InsightView,
+    },
+)
 
 
 class Report(TypedDict):

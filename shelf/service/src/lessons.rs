@@ -20,9 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::answers::Said;
 use crate::pictures::variety::Appearance;
-use crate::pictures::{CORRECTED, Crop, Learnt};
+use crate::pictures::{CORRECTED, Crop, Learnt, Pictures};
 use crate::results::whole_uri;
-use crate::service::ShelfService;
 
 /// The name prefix of the authors' lists; the [`author_key`] follows it.
 const BY_AUTHOR: &str = "corrections/";
@@ -104,16 +103,16 @@ pub async fn before(
 /// Teaches what a visit's corrections say now, and takes back what those with the ids `undone` have taught. The
 /// lessons `known` have given their pictures before.
 ///
-/// The caller holds [`Pictures::teaching`](crate::pictures::Pictures::teaching).
+/// The caller holds [`Pictures::teaching`].
 pub async fn teach(
-    service: &ShelfService,
+    documents: &DocumentStore,
+    learnt: &Pictures,
     by: &Caller,
     visit: &str,
     said: &Said,
     known: &[Correction],
     undone: &[String],
 ) -> Result<(), NodeError> {
-    let documents = &service.documents;
     let lessons = said.lessons();
     let ids: BTreeSet<String> = lessons.iter().map(|one| &one.id).chain(undone).cloned().collect();
     let approved = lessons.iter().filter(|one| one.approved_by.is_some()).cloned();
@@ -124,10 +123,7 @@ pub async fn teach(
             let lesson = known.iter().find(|one| picture.question.ends_with(&one.id));
             lesson.is_some_and(|lesson| lesson.samples.iter().any(|one| one.place == picture.pack.place()))
         };
-        service
-            .pictures
-            .learn_corrections(by, visit, &ids, new, was_taught)
-            .await?;
+        learnt.learn_corrections(by, visit, &ids, new, was_taught).await?;
     }
     if !(denials.is_empty() && named.is_empty() && undone.is_empty()) {
         for mut one in named {

@@ -1,7 +1,7 @@
 // The parts from which all pages are built.
 
 import { Problem } from "./api.js";
-import { html, useEffect, useRef, useState } from "./preact.js";
+import { html, useEffect, useLayoutEffect, useRef, useState } from "./preact.js";
 
 /** @typedef {import("preact").ComponentChildren} Children */
 
@@ -99,7 +99,7 @@ export function ProblemNotice({ problem }) {
  */
 export function Dialog({ title, onClose, isWide, closeLabel = "Close", children }) {
   const element = useRef(/** @type {HTMLDialogElement | null} */ (null));
-  useEffect(() => {
+  useLayoutEffect(() => {
     const opener = document.activeElement;
     element.current?.showModal();
     return () => void (opener instanceof HTMLElement && opener.focus());

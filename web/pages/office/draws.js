@@ -2,7 +2,7 @@
 
 import { call, path } from "../common/api.js";
 import { count } from "../common/format.js";
-import { html, useEffect, useRef, useState } from "../common/preact.js";
+import { html, useEffect, useLayoutEffect, useRef, useState } from "../common/preact.js";
 import { Dialog, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { forgetAnswers } from "./insight.js";
 import { ProductFace, useProducts } from "./products.js";
@@ -144,7 +144,7 @@ function Question({ draw: { id, subject, crops, counted, candidates }, onAnswer 
 function Search({ say, onClose }) {
   const { box, page, problem, empty } = useProducts(OFFERS);
   const field = useRef(/** @type {HTMLElement | null} */ (null));
-  useEffect(() => field.current?.querySelector("input")?.focus(), []);
+  useLayoutEffect(() => field.current?.querySelector("input")?.focus(), []);
   const brands = new Set(page?.products.flatMap(({ brand }) => brand || []));
   return html`<${Dialog} title="Which product is this?" onClose=${onClose}>
     <div class="stack" ref=${field}>${box}</div>

@@ -49,7 +49,7 @@ function Accuracy({ question }) {
   if (!rows.length) return html`<p class="card empty">Recognition is unchecked in ${periodName(question.period, question.to)}.</p>`;
   return html`<div class="results accuracy">
     <div class="tiles">
-      ${TITLES.map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0].figures[name]} label="" /></section>`)}
+      ${TITLES.slice(0, 2).map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0].figures[name]} label="" /></section>`)}
     </div>
     <div class="charts">${groups.map((answer) => html`<${Slices} question=${question} answer=${answer} />`)}</div>
     ${mistakes.length > 0 && html`<h2 class="part">Most often mistaken</h2>`}

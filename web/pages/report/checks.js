@@ -2,6 +2,7 @@
 
 import { finePercent, percent } from "../common/language.js";
 import { html } from "../common/preact.js";
+import { foundInDoubt } from "./packs.js";
 import { texts } from "./texts.js";
 
 /** @import { Findings, Report, Stock } from "./types.js" */
@@ -40,6 +41,7 @@ function stockOf({ must_stock: counts, figures, questions, not_checked }) {
 export function Figures({ report }) {
   const { figures } = report;
   const stock = stockOf(report);
+  const doubtful = foundInDoubt(report);
   const bound = stock.open ? texts.atLeast : "";
   // The score of an earlier version leaves out what is open.
   const score = figures.perfect_store_at_least ?? (stock.open ? null : figures.perfect_store);
@@ -58,6 +60,7 @@ export function Figures({ report }) {
           html`<div class="card"><dt>${label}</dt><dd>${bound && `${bound} `}<b>${value}</b> <small>${parts}</small></dd></div>`,
       )}
     </dl>
+    ${doubtful > 0 && html`<p class="notice warn">${texts.foundInDoubt(doubtful, stock.found)}</p>`}
   </section>`;
 }
 

@@ -46,6 +46,18 @@ function listIn({ shelves, products }) {
 }
 
 /**
+ * How many must-stock products count as found although all their packs are in doubt.
+ * @param {Report} report
+ */
+export function foundInDoubt(report) {
+  const { packs } = listIn(report);
+  return (report.assortment ?? []).filter(({ sku, status, must_stock }) => {
+    const own = must_stock && status === "present" ? packs.filter((one) => one.sku === sku) : [];
+    return own.length && own.every((one) => one.doubtful);
+  }).length;
+}
+
+/**
  * @param {Report} report
  * @param {boolean} asksServer Only the server knows candidates and corrections. It computes them for each call.
  */

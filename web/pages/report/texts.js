@@ -42,6 +42,8 @@ export const texts = translated(
       displays: "Displays",
     },
     found: "Products found",
+    /** @type {(count: number, of: number) => string} */
+    foundInDoubt: (count, of) => `In doubt: ${count} of the ${of} found. These figures may be too high, so check “Products found”.`,
     corrections: "Corrections",
     noCorrections: "None so far. Tap a pack on a photo to correct it.",
     tapWrong: "Tap a pack that is not this product.",
@@ -130,6 +132,7 @@ export const texts = translated(
       displays: "Displays",
     },
     found: "Gefundene Produkte",
+    foundInDoubt: (count, of) => `Fraglich: ${count} von ${of} gefundenen. Die Zahlen können zu hoch sein. Bitte „Gefundene Produkte“ prüfen.`,
     corrections: "Korrekturen",
     noCorrections: "Bisher keine. Zum Korrigieren eine Packung auf einem Foto antippen.",
     tapWrong: "Ist eine Packung nicht dieses Produkt? Dann bitte antippen.",

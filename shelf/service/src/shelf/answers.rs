@@ -4,7 +4,6 @@ use futures_util::StreamExt as _;
 use rebound_core::query::VisitView;
 use rebound_core::reply::CommandError;
 use rebound_core::state::visits::{ANSWERS, ASKED};
-use rebound_core::types::Caller;
 use rebound_core::version::SUPERVISION;
 use rebound_proto::v1;
 use rebound_service::authz::{SUBMIT, allow};
@@ -14,13 +13,11 @@ use rebound_shelf::correction::Label;
 use rebound_shelf::report::{BadAnswer, Question, Report};
 use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
-use super::corrections::{check_answer, correct, correction_of, follow_answer};
+use super::corrections::{check_answer, correct, correction_of, follow_answer, picture_of};
 use super::invalid;
 use super::visits::reference;
 use crate::answers::{add_answer, read_list};
-use crate::pictures::variety::Appearance;
-use crate::pictures::{Crop, Learnt, key};
-use crate::results::{seen, whole_uri};
+use crate::pictures::key;
 use crate::service::ShelfService;
 
 /// Longest remark of a rep, in bytes.
@@ -101,32 +98,6 @@ pub(super) async fn answer(
     follow_answer(service, &by, &view, all, &before.lessons(), &answer, correction).await?;
     let learnt = new.map(|new| new.id).unwrap_or_default();
     Ok(v1::AnswerReply { learnt })
-}
-
-/// The learnt picture of a confirmed pack. `stored` is the digest of its crop.
-pub(super) async fn picture_of(
-    service: &ShelfService,
-    by: &Caller,
-    view: &VisitView,
-    question: &str,
-    pack: Confirmed,
-    stored: Option<String>,
-) -> Result<Learnt, ApiError> {
-    let crop = match stored {
-        Some(digest) => Crop::Stored(digest),
-        None => Crop::Uncut(whole_uri(&service.documents, &by.environment, &pack).await?),
-    };
-    let seen = seen(&service.documents, &by.environment, pack.job, pack.task).await?;
-    let appearance = Appearance::of(&seen, pack.area);
-    Ok(Learnt::new(
-        by,
-        view.now.0,
-        &view.row.id,
-        question,
-        pack,
-        crop,
-        appearance,
-    ))
 }
 
 /// Checks an answer as far as that needs no report.

@@ -10,7 +10,6 @@ use rebound_service::{ApiError, CallContext, ErrorCode};
 use rebound_shelf::correction::{Correction, Label, Overruled};
 use rebound_shelf::visit::Answer;
 
-use super::answers::picture_of;
 use crate::answers::{Said, change_list, read_list};
 use crate::lessons::{author_key, author_key_in, of_author, teach};
 use crate::pictures::Learnt;
@@ -20,7 +19,7 @@ mod answered;
 mod draft;
 mod lists;
 
-pub(super) use answered::{check_answer, correction_of, follow_answer};
+pub(super) use answered::{check_answer, correction_of, follow_answer, picture_of};
 pub(super) use lists::{corrections, visit_packs};
 
 /// Maximum number of corrections of a visit, and of places in all of them.
@@ -96,7 +95,16 @@ pub(super) async fn correct(
             }
         }
     }
-    teach(service, &by, visit, &said, &other_lessons(&said, &new.id), &[]).await?;
+    teach(
+        &service.documents,
+        &service.pictures,
+        &by,
+        visit,
+        &said,
+        &other_lessons(&said, &new.id),
+        &[],
+    )
+    .await?;
     Ok(lists::correction(&new))
 }
 
@@ -125,7 +133,16 @@ pub(super) async fn approve_correction(
     let said = change_list(&service.documents, &by, ASKED, &view, approve).await?;
     let approved = said.corrections.iter().find(|one| one.id == id);
     let approved = approved.ok_or_else(|| missing(format!("such correction of visit {}", view.row.id)))?;
-    teach(service, &by, &view.row.id, &said, &other_lessons(&said, &id), &[]).await?;
+    teach(
+        &service.documents,
+        &service.pictures,
+        &by,
+        &view.row.id,
+        &said,
+        &other_lessons(&said, &id),
+        &[],
+    )
+    .await?;
     Ok(lists::correction(approved))
 }
 
@@ -162,7 +179,16 @@ pub(super) async fn undo_correction(
     let ids = [id.clone()];
     let Some(view) = view else {
         let _turn = service.pictures.teaching.lock().await;
-        teach(service, &by, &visit, &Said::default(), &[], &ids).await?;
+        teach(
+            &service.documents,
+            &service.pictures,
+            &by,
+            &visit,
+            &Said::default(),
+            &[],
+            &ids,
+        )
+        .await?;
         return Ok(v1::UndoCorrectionReply { revised: false });
     };
     service
@@ -182,7 +208,16 @@ pub(super) async fn undo_correction(
                 .await?;
         }
     }
-    teach(service, &by, &visit, &said, &known, &ids).await?;
+    teach(
+        &service.documents,
+        &service.pictures,
+        &by,
+        &visit,
+        &said,
+        &known,
+        &ids,
+    )
+    .await?;
     change_list(&service.documents, &by, ASKED, &view, |said| {
         drop(remove(said, &id))
     })

@@ -1,4 +1,4 @@
-//! What the answer to a question means for the corrections of its visit.
+//! What the answer to a question means for the corrections of its visit, and for the gallery.
 
 use rebound_core::query::VisitView;
 use rebound_core::state::visits::ASKED;
@@ -11,6 +11,9 @@ use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 use super::{check_rank, check_room, draft, lists};
 use crate::answers::{Said, change_list};
 use crate::lessons::teach;
+use crate::pictures::variety::Appearance;
+use crate::pictures::{Crop, Learnt};
+use crate::results::{seen, whole_uri};
 use crate::service::ShelfService;
 
 /// Refuses an answer that the caller could not make as a correction either.
@@ -93,7 +96,42 @@ pub async fn follow_answer(
     };
     follow(&mut said);
     // The list comes last, because a repeated answer finds the ids only in it.
-    teach(service, by, &view.row.id, &said, known, &ids).await?;
+    teach(
+        &service.documents,
+        &service.pictures,
+        by,
+        &view.row.id,
+        &said,
+        known,
+        &ids,
+    )
+    .await?;
     change_list(&service.documents, by, ASKED, view, follow).await?;
     Ok(())
+}
+
+/// The learnt picture of a confirmed pack. `stored` is the digest of its crop.
+pub async fn picture_of(
+    service: &ShelfService,
+    by: &Caller,
+    view: &VisitView,
+    question: &str,
+    pack: Confirmed,
+    stored: Option<String>,
+) -> Result<Learnt, ApiError> {
+    let crop = match stored {
+        Some(digest) => Crop::Stored(digest),
+        None => Crop::Uncut(whole_uri(&service.documents, &by.environment, &pack).await?),
+    };
+    let seen = seen(&service.documents, &by.environment, pack.job, pack.task).await?;
+    let appearance = Appearance::of(&seen, pack.area);
+    Ok(Learnt::new(
+        by,
+        view.now.0,
+        &view.row.id,
+        question,
+        pack,
+        crop,
+        appearance,
+    ))
 }
