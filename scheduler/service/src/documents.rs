@@ -50,12 +50,17 @@ impl DocumentStore {
         name: &str,
         revision: u64,
     ) -> Result<Option<Revision>, NodeError> {
-        let query = GetDocument {
+        let query = || GetDocument {
             name: name.to_owned(),
             revision,
             part: None,
         };
-        let found = match self.load(environment, query).await {
+        let mut found = self.load(environment, query()).await;
+        // Callers replace a damaged document, so one failed read must not decide.
+        if matches!(found, Err(NodeError::Unreadable(_))) {
+            found = self.load(environment, query()).await;
+        }
+        let found = match found {
             Err(why) if matches!(why.rejection(), Some(CommandError::Missing { .. })) => return Ok(None),
             found => found?,
         };

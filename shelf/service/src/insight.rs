@@ -184,6 +184,8 @@ async fn rebuild(
             digests.extend(listed.frame.into_iter().chain([listed.digest]));
         }
         let lost = service.files.missing(environment, &digests).await?;
+        // What follows cannot be undone, so look again.
+        let lost = service.files.missing(environment, &lost).await?;
         if !lost.is_empty() {
             tracing::error!(environment, %date, files = lost.len(), "files of facts are lost");
             day.files.retain(|file| !lost.contains(&file.digest));

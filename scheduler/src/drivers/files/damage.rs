@@ -87,6 +87,12 @@ async fn read(holder: &dyn Holder, name: &Name) -> Result<Option<usize>, FileErr
     Ok(Some(bytes))
 }
 
+/// Replaces an unreadable copy. It stays until the new one is whole.
+async fn mend(bad: &dyn Holder, good: &dyn Holder, name: &Name) -> Result<(), FileError> {
+    let parts = good.get(name).await?.ok_or(FileError::Missing(name.digest))?;
+    bad.replace(name, parts).await
+}
+
 /// Scrubs the store again and again. This server must lead.
 pub async fn lead(files: Files, documents: DocumentStore, every: Duration) {
     let (revision, saved) = loop {
@@ -159,27 +165,34 @@ impl Scrubbed for Store {
         Ok(names)
     }
 
-    /// The sweeps see to copies that are damaged or missing. This fails only for a file that no holder can read.
+    /// Replaces unreadable copies, and leaves damaged or missing ones to the sweeps. Fails only if no holder can read it.
     async fn examine(&mut self, name: &Name) -> Result<usize, String> {
-        let (mut whole, mut failure) = (None, None);
+        let (mut bytes, mut good, mut bad) = (0, None, Vec::new());
         for holder in &self.answering {
             let mut found = read(&**holder, name).await;
             if found.is_err() {
                 found = read(&**holder, name).await;
             }
             match found {
-                Ok(Some(bytes)) => whole = Some(whole.unwrap_or(0) + bytes),
+                Ok(Some(more)) => (bytes, good) = (bytes + more, Some(holder.clone())),
                 Ok(None) => self.files.sweep_soon(name),
                 Err(why) => {
                     super::failed("scrub", name, &why);
-                    failure = Some(why);
+                    bad.push((holder.clone(), why));
                 }
             }
         }
-        match (whole, failure) {
-            (None, Some(why)) => Err(format!("a file cannot be read ({why}): {}", name.path())),
-            _ => Ok(whole.unwrap_or(0)),
+        for (holder, why) in bad {
+            let Some(good) = &good else {
+                return Err(format!("a file cannot be read ({why}): {}", name.path()));
+            };
+            if let Err(why) = mend(&*holder, &**good, name).await {
+                super::failed("mend", name, &why);
+            }
+            // The state may have given the file up meanwhile.
+            self.files.sweep_soon(name);
         }
+        Ok(bytes)
     }
 
     async fn record(&mut self, progress: &Progress, faults: Faults, outcome: Result<(), String>) {

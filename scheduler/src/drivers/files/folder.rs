@@ -286,8 +286,10 @@ impl Folder {
     /// `replaces` it or the file is an upload.
     async fn store(self: &Arc<Self>, name: &Name, parts: Parts, replaces: bool) -> Result<(), FileError> {
         let (folder, path) = (self.clone(), self.root.join(name.path()));
-        // Each upload has a new name.
-        let is_wanted = replaces || name.upload.is_some() || !tokio::fs::try_exists(&path).await?;
+        let old = path.clone();
+        let read_old = move || File::open(old).and_then(|mut file| io::copy(&mut file, &mut io::sink()));
+        // Each upload has a new name. A copy that cannot be read is as bad as none.
+        let is_wanted = replaces || name.upload.is_some() || blocking(read_old).await.is_err();
         let received = if is_wanted {
             Some(self.receive(name, parts).await?)
         } else {
@@ -345,11 +347,16 @@ impl Holder for Arc<Folder> {
         blocking(move || absent(File::open(path))?.map(read).transpose()).await
     }
 
-    async fn missing(&self, mut names: Vec<Name>) -> Result<Vec<Name>, FileError> {
+    async fn missing(&self, names: Vec<Name>) -> Result<Vec<Name>, FileError> {
         let root = self.root.clone();
         blocking(move || {
-            names.retain(|name| !root.join(name.path()).is_file());
-            Ok(names)
+            let mut lacking = Vec::new();
+            for name in names {
+                // A disk that fails proves no absence.
+                let found = absent(root.join(name.path()).metadata())?;
+                lacking.extend(found.is_none_or(|file| !file.is_file()).then_some(name));
+            }
+            Ok(lacking)
         })
         .await
     }
@@ -573,5 +580,20 @@ mod tests {
         holder.put(&name, parts::of_bytes("whole".into())).await.unwrap();
         assert!(holder.list(None).await.unwrap().contains(&name));
         assert_eq!(folder.used()["north"], used["north"]);
+    }
+
+    #[tokio::test]
+    async fn an_unreadable_copy_is_replaced_and_a_failed_look_is_no_absence() {
+        let dir = tempfile::tempdir().unwrap();
+        let (folder, socket) = (open(dir.path()), dir.path().join("socket"));
+        let name = put(&folder, "north", 1).await.unwrap();
+        let path = folder.root.join(name.path());
+        std::os::unix::net::UnixListener::bind(&socket).unwrap();
+        std::fs::rename(socket, &path).unwrap();
+        put(&open(dir.path()), "north", 1).await.unwrap();
+        assert!(path.is_file());
+        std::fs::remove_file(&path).unwrap();
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        assert!(folder.missing(vec![name]).await.is_err());
     }
 }

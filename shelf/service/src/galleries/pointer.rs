@@ -165,7 +165,9 @@ impl Galleries {
         environment: &str,
         gallery: &v1::Gallery,
     ) -> Result<(), FileError> {
-        match self.files.missing(environment, &files_of(gallery)).await?.pop() {
+        let suspects = self.files.missing(environment, &files_of(gallery)).await?;
+        // A gallery is given up for this, so look again.
+        match self.files.missing(environment, &suspects).await?.pop() {
             Some(digest) => Err(FileError::Missing(digest.parse()?)),
             None => Ok(()),
         }
