@@ -328,7 +328,7 @@ impl RunningServer {
 
     /// Stops the server in this order: hands leadership to another server, ends the agents' streams, makes all queued
     /// writes durable, closes the listeners, copies the rest to the backups, and releases the data directory.
-    pub async fn stop(mut self) {
+    pub async fn stop(mut self) -> End {
         let last_round = backups::LastRound::prepare(self.sources).await;
         drop(self.handle);
         // Keep the listeners for peers and clients open until another server leads.
@@ -345,13 +345,15 @@ impl RunningServer {
         }
         let _ = tokio::task::spawn_blocking(move || self.writer.join()).await;
         // The digest of a state that differs would spoil the backups.
-        if let Some(round) = last_round.filter(|_| !self.roster.is_diverged()) {
-            round.run().await;
-        }
+        let is_saved = match last_round.filter(|_| !self.roster.is_diverged()) {
+            Some(round) => round.run().await,
+            None => true,
+        };
         if tokio::time::timeout(CLOSE_TIMEOUT, self.closed).await.is_err() {
             tracing::warn!("the store is not closed after {CLOSE_TIMEOUT:?}");
         }
         tracing::info!("server stopped");
+        if is_saved { End::Stopped } else { End::Failed }
     }
 }
 
@@ -376,7 +378,7 @@ pub enum Start {
 pub enum End {
     /// The server was asked to stop.
     Stopped,
-    /// The server could not start, or could not continue.
+    /// The server could not start, could not continue, or could not make its last copy to the backups.
     Failed,
     /// The server was removed from its cluster, lost its disk, has the same id as another running process, or has a
     /// state that differs from that of the others. Do not start it again.
@@ -462,8 +464,7 @@ async fn run(mut server: RunningServer) -> End {
             return End::Dismissed;
         }
     }
-    server.stop().await;
-    End::Stopped
+    server.stop().await
 }
 
 /// Resolves, with the reason, when this server must stop: it is no member of its cluster, another process uses its

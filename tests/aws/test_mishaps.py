@@ -24,9 +24,9 @@ def says(cluster, words):
     until(f"the check says {words!r}", lambda: words in check(cluster), pause=0.3)
 
 
-def stop(server):
+def stop(server, code=0):
     server.process.terminate()
-    assert server.process.wait(60) == 0
+    assert server.process.wait(60) == code
     server.kill()
 
 
@@ -82,6 +82,16 @@ def test_an_empty_mount_point_is_used_only_when_it_is_accepted(site):
     says(cluster, "backup_failures=0")
 
 
+def test_no_file_lands_on_the_mount_point_after_an_unmount(site):
+    cluster = site.start(1, site.backups(log_every_s=3600))
+    site.tested()
+    site.place.rename(site.folder / "unmounted")
+    site.place.mkdir()
+    upload(Visit(cluster.client("rep")), "01")
+    says(cluster, "is empty, or is another one")
+    assert not site.pieces("~uploads")
+
+
 def test_backups_end_only_on_purpose(site):
     cluster = site.start(1, site.backups())
     site.tested()
@@ -133,7 +143,7 @@ def test_a_stop_says_if_its_last_copy_fails(site):
     (server,) = site.start(1, site.backups()).servers
     site.tested()
     site.place.rename(site.folder / "unmounted")
-    stop(server)
+    stop(server, 1)
     assert "the last copy to the backups has failed" in server.log.read_text()
 
 

@@ -408,6 +408,7 @@ impl<'a> Copier<'a> {
     async fn write_segment(&self, entries: Vec<Bytes>, digest: Option<u128>) -> Result<(), String> {
         let segment = Segment::new(entries, digest);
         let (path, content) = blocking(move || segment.to_piece()).await?;
+        self.check_mount().await?;
         self.history.write(&self.sealer, &path, content).await?;
         Ok(())
     }

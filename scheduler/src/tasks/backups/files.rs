@@ -112,6 +112,7 @@ impl Copier<'_> {
             }
             let list_every = PAUSE_PER_NAME * (list.kept.len() + list.gone.len()) as u32;
             if has_come_back || (!is_listed && listed.elapsed() >= list_every) {
+                self.check_mount().await?;
                 self.history.set_file_list(None, &list).await?;
                 (listed, is_listed) = (Instant::now(), true);
             }
@@ -159,6 +160,7 @@ impl Copier<'_> {
             list.kept.extend(copied.iter().map(Name::path));
         }
         if shard.is_none() || list != before {
+            self.check_mount().await?;
             self.history.set_file_list(shard, &list).await?;
         }
         Ok(list)
@@ -213,6 +215,7 @@ impl Copier<'_> {
                 turn = Some(large.lock().await);
             }
         }
+        self.check_mount().await?;
         self.history
             .write(&self.sealer, &History::file_path(&name), content)
             .await?;

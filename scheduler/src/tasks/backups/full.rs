@@ -128,6 +128,7 @@ impl Copier<'_> {
                 .map_err(|error| error.to_string())?;
             let is_last = writer.is_whole();
             if let Some(part) = writer.take(if is_last { 0 } else { PIECE_BYTES }) {
+                self.check_mount().await?;
                 bytes += part.len() as u64;
                 self.history
                     .write(&self.sealer, &full.part(parts, is_last), part)

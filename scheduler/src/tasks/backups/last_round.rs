@@ -57,16 +57,16 @@ impl LastRound {
         })
     }
 
-    /// Call this when the replica has ended. Logs an error for each place that lacks something.
-    pub async fn run(self) {
+    /// Call this when the replica has ended. Logs an error for each place that lacks something, and then returns false.
+    pub async fn run(self) -> bool {
         if self.was_following && is_following(&self.server) {
-            return;
+            return true;
         }
         let mut rounds = Vec::new();
         for place in self.server.own_places() {
             rounds.push(timeout(ROUND_TIMEOUT, self.copy_to(place).boxed()));
         }
-        let outcomes = join_all(rounds).await;
+        let (outcomes, mut is_saved) = (join_all(rounds).await, true);
         for (place, outcome) in self.server.own_places().iter().zip(outcomes) {
             match outcome.unwrap_or_else(|_| Err(format!("it has not ended within {ROUND_TIMEOUT:?}"))) {
                 Ok(()) => tracing::info!(
@@ -79,9 +79,11 @@ impl LastRound {
                         why,
                         "the last copy to the backups has failed; keep the data directory"
                     );
+                    is_saved = false;
                 }
             }
         }
+        is_saved
     }
 
     async fn copy_to(&self, settings: &PlaceConfig) -> Result<(), String> {

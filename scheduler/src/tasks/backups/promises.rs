@@ -169,6 +169,15 @@ impl Copier<'_> {
         self.history.folder.has(&path).await
     }
 
+    /// Keeps a write from landing on a bare mount point. A bucket has none, and would bill the look.
+    pub(super) async fn check_mount(&self) -> Result<(), String> {
+        let is_marked = *self.is_marked.lock().await;
+        if is_marked && self.settings.bucket().is_none() {
+            self.check_place().await?;
+        }
+        Ok(())
+    }
+
     /// Fails unless [`Self::is_same_place`].
     pub(super) async fn check_place(&self) -> Result<(), String> {
         if self.is_same_place().await? {
