@@ -32,6 +32,8 @@ pub fn enter(namespaces: &[&str], tools: &[&str]) -> Result<(), String> {
         .arg(own)
         .args(std::env::args_os().skip(1))
         .env(INSIDE, "1")
+        // No proxy reaches the servers in there.
+        .env("NO_PROXY", "*")
         .exec();
     Err(format!("cannot enter namespaces of its own: {error}"))
 }

@@ -3,6 +3,7 @@
 use std::ffi::CString;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 /// The bytes that are used, and those that are free for other users than root.
@@ -19,6 +20,11 @@ pub fn used_and_free(path: &Path) -> io::Result<(u64, u64)> {
         bytes(disk.f_blocks.saturating_sub(disk.f_bfree)),
         bytes(disk.f_bavail),
     ))
+}
+
+/// True if both paths exist, and on one file system.
+pub fn is_same(one: &Path, other: &Path) -> bool {
+    matches!((one.metadata(), other.metadata()), (Ok(one), Ok(other)) if one.dev() == other.dev())
 }
 
 /// Fails unless this process may list a folder and make files in it.

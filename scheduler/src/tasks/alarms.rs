@@ -98,6 +98,7 @@ impl Monitor {
                     Kind::Quota | Kind::Disk | Kind::Memory => "a limit is nearly reached",
                     Kind::Settings => "a setting must be equal on all servers",
                     Kind::Failures | Kind::Unspecified => "a server has failures",
+                    Kind::Risk => continue,
                 };
                 log.raise(topic, message, &alarm.text);
             }
@@ -154,6 +155,11 @@ impl Monitor {
             .iter()
             .map(|place| Path::new(&place.url));
         for folder in places.filter(|path| path.is_absolute()) {
+            if disk::is_same(folder, &self.config.data_dir) {
+                let name = format!("backups in {}", folder.display());
+                let detail = "they are on the disk of the data, and would be lost with it";
+                alarms.push(alarm(Kind::Risk, &name, "", &server, detail));
+            }
             match disk::check_writable(folder).and_then(|()| disk::used_and_free(folder)) {
                 Ok((used, free)) => {
                     let max = used.saturating_add(free);

@@ -66,7 +66,9 @@ pub async fn export(
         };
         let mut figures: Vec<Metric> = backups.summary().iter().flat_map(backup_metrics).collect();
         // Without an alarm it is left out, and so costs nothing.
-        figures.extend(roster.conditions().alarms().first().map(|worst| Metric {
+        let alarms = roster.conditions().alarms();
+        let worst = alarms.iter().find(|one| one.kind() != Kind::Risk);
+        figures.extend(worst.map(|worst| Metric {
             name: "AlarmLevel",
             unit: Unit::Count,
             value: if worst.kind() == Kind::Full { 2.0 } else { 1.0 },

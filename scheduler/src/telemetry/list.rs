@@ -131,7 +131,7 @@ pub const GROUPS: &[Group] = groups! {
         /// 1 while photos will be late and no machine may be bought
         Gauge rebound_short;
         /// 1 for each limit that is `full`, each `quota`, `disk` or `memory` from 80 % on, `settings` that differ
-        /// between servers, and `failures`. A series goes when its alarm ends
+        /// between servers, `failures`, and each `risk`. A series goes when its alarm ends
         Gauge rebound_alarm [kind, name, environment, servers];
     }
 

@@ -78,7 +78,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-world", "agent core intake pricer proto sim"),
     (
         "rebound-visits",
-        "core ec2 insight proto scheduler service shelf shelf-service tls",
+        "console core ec2 insight proto scheduler service shelf shelf-service tls",
     ),
     ("rebound-console", "api client core pricer proto text"),
     (

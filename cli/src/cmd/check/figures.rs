@@ -83,7 +83,7 @@ fn millionths(value: u64) -> f64 {
 }
 
 #[rustfmt::skip]
-const FIGURES: [Figure; 27] = [
+const FIGURES: [Figure; 28] = [
     Figure { name: "silent_servers", unit: "", limits: [Above(0.0), Off], words: "silent servers: {}",
         value: |v| Some(v.silent_servers.len() as f64) },
     Figure { name: "late", unit: "", limits: [Above(0.0), Above(1_000.0)], words: "late photos: {}",
@@ -138,6 +138,8 @@ const FIGURES: [Figure; 27] = [
         value: |v| Some(alarms(v, Kind::Settings)) },
     Figure { name: "failures", unit: "", limits: [Above(0.0), Off], words: "kinds of failures: {}",
         value: |v| Some(alarms(v, Kind::Failures)) },
+    Figure { name: "risks", unit: "", limits: [Off, Off], words: "risks in the set-up: {}",
+        value: |v| Some(alarms(v, Kind::Risk)) },
 ];
 
 /// A limit that the user has set for a figure.

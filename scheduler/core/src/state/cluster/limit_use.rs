@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::limits::{
-    DOCUMENTS_MAX, DOCUMENTS_MAX_BEFORE_VISITS, ENVIRONMENT_SECRETS_MAX, ENVIRONMENT_USERS_MAX,
-    ENVIRONMENTS_MAX, HOLDERS_MAX, PLACES_MAX, SECRETS_MAX, SPECS_MAX, VISITS_MAX, WORKERS_MAX,
+    ACCESS_RESERVE_PERCENT, DOCUMENTS_MAX, DOCUMENTS_MAX_BEFORE_VISITS, ENVIRONMENT_SECRETS_MAX,
+    ENVIRONMENT_USERS_MAX, ENVIRONMENTS_MAX, HOLDERS_MAX, PLACES_MAX, SECRETS_MAX, SPECS_MAX, VISITS_MAX,
+    WORKERS_MAX,
 };
 use crate::state::{State, Subject};
 use crate::version::VISITS;
@@ -38,11 +39,12 @@ impl State {
     /// The limits of the cluster and of each environment.
     pub fn limit_use(&self) -> Vec<LimitUse> {
         let mut all = self.cluster_limit_use();
-        let users = by_environment(self.access.holders.iter().map(|(subject, _)| subject));
         let secrets = by_environment(self.access.secrets().filter_map(|(_, one)| one.purpose.subject()));
         for (id, environment) in self.environments.iter() {
             let (name, quota) = (environment.name.as_str(), self.quota(id));
-            let own = |counts: &BTreeMap<&str, u64>| counts.get(name).copied().unwrap_or(0);
+            // A range is counted without a look at each user's name.
+            let own = Subject::user(name, "")..Subject::user(&format!("{name}\0"), "");
+            let users = self.access.holders.range(own).count() as u64;
             let uploads_max = self.uploads.settings(id).quota_bytes;
             let limits = [
                 ("photos waiting", environment.counts.waiting, quota.waiting),
@@ -57,10 +59,10 @@ impl State {
                     self.uploads_used(id).bytes,
                     uploads_max,
                 ),
-                ("users", own(&users), ENVIRONMENT_USERS_MAX as u64),
+                ("users", users, ENVIRONMENT_USERS_MAX as u64),
                 (
                     "links, tokens and invitations",
-                    own(&secrets),
+                    secrets.get(name).copied().unwrap_or(0),
                     ENVIRONMENT_SECRETS_MAX as u64,
                 ),
             ];
@@ -91,6 +93,8 @@ impl State {
         } else {
             DOCUMENTS_MAX_BEFORE_VISITS
         };
+        // Tenants are refused before admins and workers.
+        let for_tenants = |max: usize| max - max * ACCESS_RESERVE_PERCENT / 100;
         let fixed = [
             ("visits in a cluster", visits, VISITS_MAX),
             (
@@ -102,8 +106,16 @@ impl State {
             ("workers at once", self.workers.live_count(), WORKERS_MAX),
             ("environments", self.environments.table.len(), ENVIRONMENTS_MAX),
             ("places in a cluster", self.places.len(), PLACES_MAX),
-            ("users and workers", self.access.holders.len(), HOLDERS_MAX),
-            ("secrets at once", self.access.secrets.len(), SECRETS_MAX),
+            (
+                "users and workers",
+                self.access.holders.len(),
+                for_tenants(HOLDERS_MAX),
+            ),
+            (
+                "secrets at once",
+                self.access.secrets.len(),
+                for_tenants(SECRETS_MAX),
+            ),
         ];
         let fixed = fixed.map(|(what, used, max)| (what, used as u64, max as u64));
         let all = set.into_iter().chain(fixed);

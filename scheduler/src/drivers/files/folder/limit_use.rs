@@ -1,8 +1,5 @@
 //! How near the folder is to refusing uploads, which it refuses first.
 
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-
 use rebound_core::state::LimitUse;
 use rebound_service::backend::{FileError, incidents};
 
@@ -29,8 +26,7 @@ impl Folder {
     /// The use of the data directory's disk, and of the folder's if that is another. Blocks.
     pub fn disk_use(&self) -> Vec<LimitUse> {
         let data_dir = self.root.parent().unwrap_or(&self.root);
-        let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
-        let other = (device(&self.root) != device(data_dir)).then_some((FILES_DISK, self.root.as_path()));
+        let other = (!disk::is_same(&self.root, data_dir)).then_some((FILES_DISK, self.root.as_path()));
         let disks = other.into_iter().chain([(DATA_DISK, data_dir)]);
         let uses = disks.filter_map(|(what, path)| {
             let (used, free) = disk::used_and_free(path).ok()?;
