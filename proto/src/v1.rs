@@ -385,6 +385,109 @@ pub struct RaftFrame {
     /// The latest digests of the sender's state, sent from time to time to detect replicas that differ.
     #[prost(message, repeated, tag = "2")]
     pub digests: ::prost::alloc::vec::Vec<NotedDigest>,
+    /// Sent when it changes, and every 10 s. Older builds send none.
+    #[prost(message, optional, tag = "3")]
+    pub condition: ::core::option::Option<ServerCondition>,
+}
+/// What a server tells the others of itself.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServerCondition {
+    /// The settings that must be equal on all servers.
+    #[prost(message, repeated, tag = "1")]
+    pub settings: ::prost::alloc::vec::Vec<SettingDigest>,
+    #[prost(message, repeated, tag = "2")]
+    pub alarms: ::prost::alloc::vec::Vec<Alarm>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettingDigest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A hash of the value, which may be secret.
+    #[prost(string, tag = "2")]
+    pub digest: ::prost::alloc::string::String,
+}
+/// Something that needs an operator.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Alarm {
+    #[prost(enumeration = "alarm::Kind", tag = "1")]
+    pub kind: i32,
+    /// The limit, the failure or the setting.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Empty: all environments.
+    #[prost(string, tag = "3")]
+    pub environment: ::prost::alloc::string::String,
+    /// A server's id; for a setting the groups that agree, as in "1, 2 against 3". Empty: the whole cluster.
+    #[prost(string, tag = "4")]
+    pub servers: ::prost::alloc::string::String,
+    /// All of this with its figures, for people.
+    #[prost(string, tag = "5")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `Alarm`.
+pub mod alarm {
+    /// The worst comes first. Only `KIND_FULL` is critical.
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unspecified = 0,
+        /// A quota, a disk or a memory has too little room left.
+        Full = 1,
+        /// Something fails again and again, or has failed for good.
+        Failures = 2,
+        /// A setting differs between servers.
+        Settings = 3,
+        /// 80 % of a disk are used.
+        Disk = 4,
+        /// 80 % of the memory of a machine or a container are used.
+        Memory = 5,
+        /// 80 % of any other limit are used.
+        Quota = 6,
+        /// A set-up that works, but is unsafe. By default it warns nobody.
+        Risk = 7,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "KIND_UNSPECIFIED",
+                Self::Full => "KIND_FULL",
+                Self::Failures => "KIND_FAILURES",
+                Self::Settings => "KIND_SETTINGS",
+                Self::Disk => "KIND_DISK",
+                Self::Memory => "KIND_MEMORY",
+                Self::Quota => "KIND_QUOTA",
+                Self::Risk => "KIND_RISK",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNSPECIFIED" => Some(Self::Unspecified),
+                "KIND_FULL" => Some(Self::Full),
+                "KIND_FAILURES" => Some(Self::Failures),
+                "KIND_SETTINGS" => Some(Self::Settings),
+                "KIND_DISK" => Some(Self::Disk),
+                "KIND_MEMORY" => Some(Self::Memory),
+                "KIND_QUOTA" => Some(Self::Quota),
+                "KIND_RISK" => Some(Self::Risk),
+                _ => None,
+            }
+        }
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NotedDigest {
@@ -995,6 +1098,17 @@ pub mod peers_server {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetPlaceRequest {
+    /// Its URL in the servers' settings.
+    #[prost(string, tag = "1")]
+    pub place: ::prost::alloc::string::String,
+    /// True: it has left the settings, and its backups end. False: it was emptied or replaced, and they begin anew.
+    #[prost(bool, tag = "2")]
+    pub ends: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetPlaceReply {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Label {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
@@ -1471,7 +1585,7 @@ pub struct VitalsRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VitalsReply {
     #[prost(uint64, tag = "1")]
     pub leader: u64,
@@ -1538,6 +1652,9 @@ pub struct VitalsReply {
     /// A sentence for each of the first 100 of them.
     #[prost(string, repeated, tag = "33")]
     pub losses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Limits, failures and settings that need an operator, from all servers. The worst come first.
+    #[prost(message, repeated, tag = "34")]
+    pub alarms: ::prost::alloc::vec::Vec<Alarm>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {
@@ -3377,6 +3494,31 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("rebound.v1.Operator", "Backup"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Makes the cluster forget a place for automatic backups, which ends its alarm. Deletes nothing.
+        pub async fn forget_place(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ForgetPlaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetPlaceReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Operator/ForgetPlace",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Operator", "ForgetPlace"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3514,6 +3656,14 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::BackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
+        /// Makes the cluster forget a place for automatic backups, which ends its alarm. Deletes nothing.
+        async fn forget_place(
+            &self,
+            request: tonic::Request<super::ForgetPlaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetPlaceReply>,
+            tonic::Status,
+        >;
     }
     /// For people and tools that operate the cluster.
     #[derive(Debug)]
@@ -4428,6 +4578,51 @@ pub mod operator_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Operator/ForgetPlace" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForgetPlaceSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::ForgetPlaceRequest>
+                    for ForgetPlaceSvc<T> {
+                        type Response = super::ForgetPlaceReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForgetPlaceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::forget_place(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForgetPlaceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -16129,7 +16324,7 @@ pub struct CheckUploadRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckUploadReply {
-    /// True if the visit has a photo with this id. Set `compare_only` then.
+    /// True if the visit has a photo with this id, and its file is not lost. Set `compare_only` then.
     #[prost(bool, tag = "1")]
     pub known: bool,
 }

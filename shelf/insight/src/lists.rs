@@ -50,6 +50,9 @@ pub struct DayFiles {
     /// What was drawn for the review. It needs cluster version 13, because earlier builds drop it too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sample: Option<StoredSample>,
+    /// Visits that were deleted while a file was lost. They must leave it when it is back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub to_remove: Vec<String>,
 }
 
 /// A day's [sample](crate::review::Sample) in the store, with what saves reading it.

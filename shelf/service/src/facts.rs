@@ -284,7 +284,7 @@ impl Facts {
             match self.get(environment, &file.digest).await {
                 Err(missing @ FileError::Missing(_)) => {
                     let why = format!(
-                        "the facts of {date} are lost: {missing}. Put the file store back, or run `rebound insight rebuild`"
+                        "the facts of {date} are lost: {missing}. Automatic backups put them back by themselves. If none has them, run `rebound insight rebuild`"
                     );
                     return Err(ApiError::new(ErrorCode::NotFound, why));
                 }

@@ -125,6 +125,25 @@ fn a_visit_of_any_age_is_moved_or_deleted_and_knows_its_photos() {
 }
 
 #[test]
+fn a_deleted_visit_does_not_come_back_with_lost_facts() {
+    simulate(1, async {
+        let cluster = Cluster::start(Setup::ONE).await;
+        let app = App::office(&cluster, TENANTS[0]);
+        app.move_in().await;
+        for visit in ["a", "b"] {
+            app.photograph(visit, "2027-01-04", 1).await;
+            app.finished(visit).await;
+        }
+        wait(MINUTE).await;
+        let lost = std::mem::take(&mut *cluster.holders()[0].objects());
+        app.move_and_delete("a", "b").await;
+        wait(MINUTE).await;
+        cluster.holders()[0].objects().extend(lost);
+        app.check_after(&["b".to_owned()]).await;
+    });
+}
+
+#[test]
 fn a_move_and_a_deletion_outlive_the_death_of_their_leader_after_each_step() {
     simulate(1, async {
         let cluster = Cluster::start(Setup::THREE).await;

@@ -1,6 +1,6 @@
 //! Recent refusals and failures, from which the server makes alarms. Like metrics, they belong to the process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,10 @@ use rebound_core::state::LimitUse;
 
 /// An incident is forgotten when it has not happened for this long. Each failed step is repeated sooner.
 const REMEMBERED: Duration = Duration::from_secs(15 * 60);
+/// Only the failures of this time count, so that a trickle raises no alarm.
+const COUNTED: Duration = Duration::from_secs(30 * 60);
+/// Most failures of one kind that count.
+const COUNT_MAX: usize = 1_000;
 
 static INCIDENTS: Mutex<Incidents> = Mutex::new(Incidents::new());
 
@@ -42,8 +46,8 @@ impl Failure {
 pub struct Incidents {
     /// By limit and environment: the room that the last refused request needed.
     refusals: BTreeMap<(&'static str, String), (Instant, u64)>,
-    /// How often each has happened.
-    failures: BTreeMap<Failure, (Instant, u64)>,
+    /// When each has happened, oldest first.
+    failures: BTreeMap<Failure, VecDeque<Instant>>,
 }
 
 impl Incidents {
@@ -62,20 +66,25 @@ impl Incidents {
 
     /// Name and number of the failures that call for an alarm.
     pub fn failures(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        self.failures.iter().filter_map(|(failure, (_, times))| {
+        self.failures.iter().filter_map(|(failure, all)| {
+            let times = all.len() as u64;
             let (name, least) = failure.alarm();
-            (*times >= least).then_some((name, *times))
+            (times >= least).then_some((name, times))
         })
     }
 
     fn count(&mut self, failure: Failure, now: Instant) {
-        let (at, times) = self.failures.entry(failure).or_insert((now, 0));
-        (*at, *times) = (now, *times + 1);
+        let all = self.failures.entry(failure).or_default();
+        all.push_back(now);
+        while all.len() > COUNT_MAX || all[0] + COUNTED <= now {
+            all.pop_front();
+        }
     }
 
     fn expire(&mut self, now: Instant) {
         self.refusals.retain(|_, (at, _)| now < *at + REMEMBERED);
-        self.failures.retain(|_, (at, _)| now < *at + REMEMBERED);
+        self.failures
+            .retain(|_, all| all.back().is_some_and(|at| now < *at + REMEMBERED));
     }
 }
 
@@ -124,5 +133,14 @@ mod tests {
             all.failures().count()
         };
         assert_eq!([0, 10, 20, 34, 49].map(alarms_at), [0, 0, 1, 1, 0]);
+    }
+
+    #[test]
+    fn a_trickle_of_refusals_raises_no_alarm() {
+        let (mut all, begun) = (Incidents::new(), Instant::now());
+        for minute in 0..200 {
+            all.count(Failure::Overload, begun + Duration::from_secs(60 * minute));
+        }
+        assert_eq!(all.failures().count(), 0);
     }
 }

@@ -110,6 +110,10 @@ impl Facts {
     async fn close_days(&self, environment: &str, oldest: Date, today: Date) -> Result<(), ApiError> {
         let _writing = self.writing.lock().await;
         let mut days = self.days(environment).await?;
+        for (date, day) in days.iter_mut().filter(|(_, day)| !day.to_remove.is_empty()) {
+            self.remove(environment, *date, &[]).await?;
+            *day = self.day(environment, *date).await?;
+        }
         let kept = days.split_off(&oldest);
         self.set_days(
             environment,
@@ -196,16 +200,20 @@ impl Facts {
         Ok(())
     }
 
-    /// Writes the day's files that have one of these visits again, without it.
+    /// Writes the day's files that have one of these visits or of [`DayFiles::to_remove`] again, without it.
     async fn remove(&self, environment: &str, date: Date, visits: &[String]) -> Result<(), ApiError> {
         let (day, mut files) = (self.day(environment, date).await?, Vec::new());
+        let visits = Vec::from_iter(BTreeSet::from_iter(visits.iter().chain(&day.to_remove).cloned()));
+        let mut to_remove = Vec::new();
         for stored in &day.files {
             let content = match self.fetch(environment, date, std::slice::from_ref(stored)).await {
-                // A rebuild follows a loss, and removes the visit again.
-                Err(lost) if lost.code == ErrorCode::NotFound => Vec::new(),
+                Err(lost) if lost.code == ErrorCode::NotFound => {
+                    to_remove.clone_from(&visits);
+                    Vec::new()
+                }
                 content => content?,
             };
-            let visits = visits.to_vec();
+            let visits = visits.clone();
             let rest = self.compute(move || {
                 let mut file = Day::open(&content)?;
                 file.remove(&visits)?.then(|| file.merge()).transpose()
@@ -218,7 +226,7 @@ impl Facts {
                 files.push(self.put(environment, file).await?);
             }
         }
-        if files == day.files {
+        if files == day.files && to_remove == day.to_remove {
             return Ok(());
         }
         if files.is_empty() {
@@ -228,6 +236,7 @@ impl Facts {
         }
         let day = DayFiles {
             files,
+            to_remove,
             copied: false,
             ..day
         };
