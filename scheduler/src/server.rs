@@ -174,7 +174,7 @@ impl Server {
             config: config.clone(),
             node: service.node.clone(),
             host: service.host.clone(),
-            documents: service.documents.clone(),
+            upkeep: Arc::new(service.documents.clone()),
             disk: Arc::downgrade(&disk),
             files,
             usage: shelf.clone(),

@@ -25,6 +25,7 @@ mod node;
 mod rolling;
 mod samples;
 pub(crate) mod tickets;
+pub mod upkeep;
 pub(crate) mod users;
 
 pub use account::{Account, Survey};

@@ -17,7 +17,6 @@ pub mod jobs;
 pub mod operator;
 pub mod pauses;
 pub mod peers;
-pub mod promises;
 pub mod webhooks;
 
 mod call;
@@ -32,6 +31,7 @@ mod principal;
 mod routes;
 mod service;
 mod tenant;
+mod upkeep;
 
 pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, PROBE_ENVIRONMENT, Principal, Scope};
 pub use error::{ApiError, ErrorCode};

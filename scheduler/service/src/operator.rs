@@ -17,8 +17,8 @@ use crate::backend::{Consistency, Origin};
 use crate::calls;
 use crate::context::{CallContext, PROBE_ENVIRONMENT, Scope};
 use crate::error::ApiError;
-use crate::promises::forget_place;
 use crate::service::Service;
+use crate::upkeep::forget_place;
 
 mod backup;
 mod vitals;

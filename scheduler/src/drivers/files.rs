@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
 use rebound_service::backend::{ApiError, DIGESTS_MAX, Digest, FileError, FileStore, Name, Parts, Spool};
@@ -346,7 +346,15 @@ impl FileStore for Files {
         if is_missed && self.is_news(name) {
             self.sweep_soon(name);
         }
-        found.inspect_err(|why| failed("get", name, why))
+        let parts = found.inspect_err(|why| failed("get", name, why))?;
+        // Damage shows only at the end of a read.
+        let (files, name) = (self.clone(), name.clone());
+        let if_damaged = move |_: &FileError| {
+            if files.holders()[0].damaged().contains(&name) {
+                files.sweep_soon(&name);
+            }
+        };
+        Ok(parts.inspect_err(if_damaged).boxed())
     }
 
     async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError> {

@@ -37,11 +37,7 @@ pub async fn run_duties(
             let own = server.clone();
             duties.spawn(async move { uploads::lead(&own.files, &*own.usage).await });
             let every = server.config.files.scrub_every();
-            duties.spawn(damage::lead(
-                server.files.clone(),
-                server.documents.clone(),
-                every,
-            ));
+            duties.spawn(damage::lead(server.files.clone(), server.upkeep.clone(), every));
             let own = server.clone();
             duties.spawn(async move { backups::lead(&own).await });
         } else if server.health.is_on() {

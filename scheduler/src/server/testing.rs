@@ -18,10 +18,13 @@ pub(crate) fn holders(roster: Arc<Roster>) -> ConfiguredHolders {
 
 /// The door for agents, with the guard and the service behind it.
 pub(crate) fn agents(roster: Arc<Roster>, handle: &Handle) -> AgentStreams {
-    let files = Files::new(holders(roster.clone()));
+    let (config, holders) = (Arc::new(config()), holders(roster.clone()));
+    let monitor = alarms::Monitor::start(config.clone(), roster.clone(), holders.folder.clone(), handle);
+    let files = Files::new(holders);
     let host = ThisServer {
         backups: Default::default(),
-        config: Arc::new(config()),
+        config,
+        monitor,
         roster,
         credentials: ServerCredentials::default(),
     };

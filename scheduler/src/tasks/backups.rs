@@ -13,8 +13,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use rebound_core::query::{GetLineage, Lineage};
 use rebound_core::types::{Index, Time};
+use rebound_service::backend::upkeep::Upkeep;
 use rebound_service::backend::{Consistency, FIRST_ADMIN, FileUsage, Host, Name, Node, Origin};
-use rebound_service::documents::DocumentStore;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -56,7 +56,7 @@ pub struct Sources {
     pub config: Arc<Config>,
     pub node: Arc<dyn Node>,
     pub host: Arc<dyn Host>,
-    pub documents: DocumentStore,
+    pub upkeep: Arc<dyn Upkeep>,
     pub disk: Weak<Disk>,
     pub files: Files,
     pub usage: Arc<dyn FileUsage>,

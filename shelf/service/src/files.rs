@@ -14,7 +14,6 @@ use crate::service::ShelfService;
 use crate::uploads::{may_cut, photo_for_worker};
 
 mod fates;
-pub(crate) mod resent;
 mod usage;
 
 /// Maximum number of galleries in a list.

@@ -20,11 +20,11 @@ use rebound_service::backend::{Digest, Name, NodeError, Parts};
 use rebound_service::jobs::open_job;
 use rebound_service::{ApiError, CallContext, ErrorCode, calls};
 
-use crate::files::resent;
 use crate::service::ShelfService;
 use crate::shelf::{check_photos_of_rep, check_scene, job_of_visit};
 
 mod receive;
+mod resent;
 mod states;
 mod workers;
 

@@ -93,7 +93,7 @@ impl Server {
             node: node.clone(),
             health: host.health.clone(),
             host,
-            documents: shelf.documents.clone(),
+            upkeep: Arc::new(shelf.documents.clone()),
             disk: Arc::downgrade(store.disk()),
             files,
             usage: shelf.clone(),

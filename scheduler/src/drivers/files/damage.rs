@@ -10,12 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use rebound_core::command::Finish;
-use rebound_core::query::GetLineage;
 use rebound_core::types::Time;
-use rebound_service::PROBE_ENVIRONMENT;
+use rebound_service::backend::upkeep::Upkeep;
 use rebound_service::backend::{Digest, FileError, Name, NodeError};
-use rebound_service::documents::{DocumentStore, unless_damaged};
 
 use super::holder::Holder;
 use super::scrub::{self, Faults, Progress, Scrubbed};
@@ -26,9 +23,7 @@ use crate::telemetry;
 const NOTES: &str = "_damaged-copies";
 /// Most notes that a sweep reads.
 const NOTES_MAX: usize = 100;
-/// The document with the scrub's progress.
-const DOCUMENT: &str = "scrub";
-/// The pause after that document could not be read.
+/// The pause after the scrub's progress could not be read.
 const PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) async fn leave_note(holder: &dyn Holder, damaged: &Name) {
@@ -94,27 +89,28 @@ async fn mend(bad: &dyn Holder, good: &dyn Holder, name: &Name) -> Result<(), Fi
 }
 
 /// Scrubs the store again and again. This server must lead.
-pub async fn lead(files: Files, documents: DocumentStore, every: Duration) {
-    let (revision, saved) = loop {
-        let found = documents.json::<Progress>(PROBE_ENVIRONMENT, DOCUMENT, 0).await;
-        if let Ok(found) = unless_damaged(found) {
+pub async fn lead(files: Files, upkeep: Arc<dyn Upkeep>, every: Duration) {
+    let found = loop {
+        if let Ok(found) = upkeep.scrub_progress().await {
             break found;
         }
         tokio::time::sleep(PAUSE).await;
     };
+    let is_used = found.is_some();
+    let saved: Progress = serde_json::from_value(found.unwrap_or_default()).unwrap_or_default();
     let mut store = Store {
         answering: files.holders(),
         files,
-        documents,
+        upkeep,
         saved: saved.clone(),
-        is_used: revision > 0,
+        is_used,
     };
     scrub::run(&mut store, saved, every).await;
 }
 
 struct Store {
     files: Files,
-    documents: DocumentStore,
+    upkeep: Arc<dyn Upkeep>,
     /// The holders that have listed the current shard.
     answering: Vec<Arc<dyn Holder>>,
     saved: Progress,
@@ -125,11 +121,8 @@ struct Store {
 impl Store {
     async fn save(&mut self, progress: &Progress) -> Result<(), NodeError> {
         if self.is_used && *progress != self.saved {
-            let after = self.documents.newest(PROBE_ENVIRONMENT, DOCUMENT).await?;
             let content = serde_json::to_vec(progress).expect("it has only numbers and text");
-            self.documents
-                .put(PROBE_ENVIRONMENT, DOCUMENT, after, content, Finish::default())
-                .await?;
+            self.upkeep.save_scrub_progress(content).await?;
             self.saved.clone_from(progress);
         }
         Ok(())
@@ -139,10 +132,10 @@ impl Store {
 #[tonic::async_trait]
 impl Scrubbed for Store {
     async fn time(&mut self) -> Result<Time, String> {
-        let lineage = self.documents.read(PROBE_ENVIRONMENT, GetLineage).await;
-        Ok(lineage
-            .map_err(|error| error.to_string())?
-            .map_or(Time(0), |lineage| lineage.now))
+        self.upkeep
+            .cluster_time()
+            .await
+            .map_err(|error| error.to_string())
     }
 
     async fn names(&mut self, shard: Option<u32>) -> Result<BTreeSet<Name>, String> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use metrics::gauge;
 use rebound_alarms::Alarms;
 use rebound_service::backend::BackupHealth;
-use rebound_service::promises::key;
+use rebound_service::backend::upkeep::key;
 use tokio::time::Instant;
 
 /// A step counts as failed when it has failed for this long. Some count at once: see [`Step::grace`].

@@ -1,11 +1,11 @@
-//! Holds the servers to the places that the cluster has [promised](rebound_service::promises) its backups.
+//! Holds the servers to the places that the cluster has [promised](Promises) its backups.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rebound_core::types::{Time, micros};
 use rebound_service::backend::incidents::{self, Failure};
-use rebound_service::promises::{self, Promise, Promises, key};
+use rebound_service::backend::upkeep::{Promise, Promises, key};
 use tokio::time::sleep;
 
 use super::health::{Step, set_gauges};
@@ -25,7 +25,8 @@ pub(super) fn identity_path(identity: u64) -> String {
 
 impl Sources {
     async fn promises(&self) -> Result<Promises, String> {
-        promises::read(&self.documents)
+        self.upkeep
+            .change_promises(&|_| {})
             .await
             .map_err(|error| error.to_string())
     }
@@ -85,14 +86,15 @@ impl Sources {
             let Ok(lineage) = self.lineage().await else {
                 continue;
             };
-            let changed = promises::change(&self.documents, |all| {
+            let change = |all: &mut Promises| {
                 for (url, promise) in all {
                     let at = stuck
                         .get(url)
                         .map(|lag| Time(lineage.now.0.saturating_sub(micros(*lag))));
                     promise.stuck_at = at.map(|at| promise.stuck_at.unwrap_or(at));
                 }
-            });
+            };
+            let changed = self.upkeep.change_promises(&change);
             if let Ok(all) = changed.await {
                 told = urls;
                 for url in dropped.iter().filter(|url| !all.contains_key(*url)) {
@@ -149,12 +151,13 @@ impl Copier<'_> {
         if !*is_marked {
             self.history.write(&self.sealer, &path, Vec::new()).await?;
             let (url, identity) = (key(&self.settings.url), self.identity);
-            let promised = promises::change(&self.server.documents, |all| {
+            let change = |all: &mut Promises| {
                 all.entry(url.to_owned()).or_insert(Promise {
                     identity,
                     stuck_at: None,
                 });
-            });
+            };
+            let promised = self.server.upkeep.change_promises(&change);
             match promised.await {
                 // Backups without a promise are better than none.
                 Err(why) if why.rejection().is_some() => {
