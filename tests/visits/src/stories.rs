@@ -408,6 +408,25 @@ fn damage_that_a_follower_saw_outlasts_a_restart_until_the_photo_is_sent_again()
 }
 
 #[test]
+fn a_place_that_falls_back_to_an_older_copy_gets_its_files_again() {
+    let setup = Setup {
+        has_backups: true,
+        ..Setup::ONE
+    };
+    story(setup, async |cluster, app| {
+        wait(2 * MINUTE).await;
+        let older = cluster.backups.objects().clone();
+        app.monday(1).await;
+        wait(2 * MINUTE).await;
+        *cluster.backups.objects() = older;
+        wait(3 * MINUTE).await;
+        let (restored, _) = Cluster::restore(cluster.backups.readable()).await.unwrap();
+        let there = App::office(&restored, app.tenant);
+        assert_eq!(there.photo("monday", "0").await, Some(blank()));
+    });
+}
+
+#[test]
 fn a_new_leader_knows_how_far_a_place_is_behind() {
     story(
         Setup {

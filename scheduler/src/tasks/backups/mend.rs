@@ -80,6 +80,10 @@ impl<'a> Inspector<'a> {
             if was_broken && found.is_ok() {
                 copier.log_wanted.notify_one();
             }
+            // A place that has lost a piece may have lost files too.
+            if !was_broken && found.is_err() {
+                copier.files_wanted.lock().await.get_or_insert_default();
+            }
         }
         let is_broken = matches!(state, Ok(Err(_)));
         let inspected = state.and(self.inspect_rest(&head).await);
