@@ -409,7 +409,9 @@ fn damage_that_a_follower_saw_outlasts_a_restart_until_the_photo_is_sent_again()
 
 #[test]
 fn a_place_that_falls_back_to_an_older_copy_gets_its_files_again() {
+    // With a bucket, the files are otherwise compared only once a day.
     let setup = Setup {
+        has_bucket: true,
         has_backups: true,
         ..Setup::ONE
     };
@@ -419,6 +421,7 @@ fn a_place_that_falls_back_to_an_older_copy_gets_its_files_again() {
         app.monday(1).await;
         wait(2 * MINUTE).await;
         *cluster.backups.objects() = older;
+        pass(HOUR).await;
         wait(3 * MINUTE).await;
         let (restored, _) = Cluster::restore(cluster.backups.readable()).await.unwrap();
         let there = App::office(&restored, app.tenant);

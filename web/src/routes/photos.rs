@@ -283,7 +283,14 @@ async fn get_photo(
         .await?
         .into_inner();
     let first = parts.message().await?.unwrap_or_default().content;
-    let format = Format::of(&first).map_err(|why| Problem::unavailable(format!("the stored photo {why}")))?;
+    let format = match Format::of(&first) {
+        Ok(format) => format,
+        Err(why) => {
+            // The store notices damage only when the file is read to its end.
+            while parts.message().await?.is_some() {}
+            return Err(Problem::unavailable(format!("the stored photo {why}")));
+        }
+    };
     let content = once(std::future::ready(Ok(first))).chain(parts.map_ok(|part| part.content));
     Ok(([(CONTENT_TYPE, format.media_type())], Body::from_stream(content)).into_response())
 }
