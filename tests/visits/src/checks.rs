@@ -17,7 +17,7 @@ use crate::faults::{Disaster, Storm};
 use crate::receivers::path;
 use crate::reps::{Ledger, Photo};
 use crate::shop::{TENANTS, rival};
-use crate::world::{HOUR, note, now, pass};
+use crate::world::{HOUR, MINUTE, note, now, pass};
 
 /// How far an expiry may be from its announced time: outages prolong it, and the checks take hours.
 const EXPIRY_SLACK: u64 = 8 * HOUR;
@@ -238,6 +238,7 @@ pub async fn restore(disaster: Disaster, storm: &Storm, reports: &Reports) -> Op
         mut ledger,
         is_harmed,
         stored,
+        delivered,
     } = disaster;
     let head = place.iter().find(|(path, _)| path.ends_with(HEAD));
     let head = head.map(|(_, json)| Head::parse(json));
@@ -270,6 +271,11 @@ pub async fn restore(disaster: Disaster, storm: &Storm, reports: &Reports) -> Op
     files(&cluster, &ledger, at, may_be_lost).await;
     let restored = stored_reports(&cluster).await;
     for (key, report) in reports.iter().filter(|(_, (at, _))| *at <= head.as_of.0) {
+        // When all servers restart, the clock goes on from the last entry. So a report from after the disaster may
+        // have a time shortly before the claim.
+        if report.0 + MINUTE > head.as_of.0 && !delivered.contains(&path(key.0, &key.1, key.2)) {
+            continue;
+        }
         assert!(
             restored.get(key) == Some(report),
             "W4: the restore lacks report {key:?}"

@@ -38,6 +38,8 @@ pub struct Disaster {
     pub is_harmed: bool,
     /// The files that the store had when that storm began. The backups have had time to copy them.
     pub stored: BTreeSet<Digest>,
+    /// The paths of the reports that had reached their bucket.
+    pub delivered: BTreeSet<String>,
 }
 
 #[derive(Default)]
@@ -200,6 +202,7 @@ impl Storm {
 
     pub fn disaster_now(&self, cluster: &Cluster, ledger: &Ledger) -> Disaster {
         Disaster {
+            delivered: cluster.report_bucket.objects().keys().cloned().collect(),
             at: now(),
             place: cluster.backups.objects().clone(),
             ledger: ledger.clone(),
