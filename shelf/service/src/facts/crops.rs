@@ -23,7 +23,7 @@ use super::{Facts, unless_lost};
 
 /// Most draws that are cut out in one step.
 pub(crate) const CUT_AT_ONCE: usize = 20;
-/// After so many tries a draw is given up. So a photo that ends the process cannot end leader after leader.
+/// The leader gives a draw up after 3 tries, so that one photo cannot crash each new leader.
 const TRIES_MAX: u32 = 3;
 /// Most bytes of a decoded photo: 26 million pixels in colour.
 const PIXEL_BYTES_MAX: u64 = 78_000_000;
