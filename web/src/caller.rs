@@ -11,7 +11,7 @@ use rebound_proto::v1::fleet_client::FleetClient;
 use rebound_proto::v1::jobs_client::JobsClient;
 use rebound_proto::v1::operator_client::OperatorClient;
 use rebound_proto::v1::shelf_client::ShelfClient;
-use rebound_proto::{ENVIRONMENT_KEY, RELAY_KEY, RELAY_TO_LEADER, STALE_KEY};
+use rebound_proto::{ENVIRONMENT_KEY, RELAY_KEY, RELAY_TO_LEADER, STALE_KEY, v1};
 
 use crate::listener::Peer;
 use crate::{Channel, ClientAddress, Config, Problem, Web};
@@ -20,13 +20,20 @@ use crate::{Channel, ClientAddress, Config, Problem, Web};
 pub(crate) const SECURE_COOKIE: &str = "__Host-rebound";
 /// The session cookie over plain HTTP, where browsers refuse that prefix.
 const PLAIN_COOKIE: &str = "rebound";
+/// The header in which a page says for whom it acts: `ENVIRONMENT/NAME`, percent-encoded. All tabs share the cookie, so
+/// that may be somebody else's by now.
+const PERSON_HEADER: &str = "rebound-person";
+/// The same as a parameter of the query, for images and downloads. Also the field of a refusal.
+const PERSON_PARAMETER: &str = "person";
 
-/// The sender of a request that has credentials. Nothing is checked yet: each RPC checks them.
+/// The sender of a request that has credentials, and is the person whom it names, if any. Each RPC checks her rights.
 #[derive(Clone)]
 pub struct Caller {
     channel: Channel,
     is_https: bool,
     base_url: String,
+    /// See [`PERSON_HEADER`].
+    person: Option<String>,
 }
 
 /// The sender of a request that needs no credentials.
@@ -127,6 +134,22 @@ impl Caller {
         &self.base_url
     }
 
+    /// True if the credentials are valid, but not those of the person whom the request names.
+    pub(crate) async fn is_somebody_else(&self) -> Result<bool, Problem> {
+        let Some(named) = &self.person else {
+            return Ok(false);
+        };
+        // An admin may act in another environment than her own.
+        let mut at_home = self.here();
+        at_home.channel.metadata.remove(ENVIRONMENT_KEY);
+        let who = at_home
+            .access()
+            .who_am_i(v1::WhoAmIRequest::default())
+            .await?
+            .into_inner();
+        Ok(*named != format!("{}/{}", who.environment, who.name))
+    }
+
     /// The name of the session cookie. Over HTTPS it must be set with `Secure`.
     pub fn cookie_name(&self) -> &'static str {
         if self.is_https {
@@ -161,6 +184,7 @@ impl FromRequestParts<Web> for Anybody {
             },
             is_https,
             base_url: config.public_url().map_or_else(own_url, str::to_owned),
+            person: person(parts),
         };
         match bearer(headers).or_else(|| cookie(headers, caller.cookie_name())) {
             Some(token) => caller.with_token(token).map(Anybody),
@@ -174,11 +198,33 @@ impl FromRequestParts<Web> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, web: &Web) -> Result<Caller, Problem> {
         let Anybody(caller) = Anybody::from_request_parts(parts, web).await?;
-        match caller.token() {
-            Some(_) => Ok(caller),
-            None => Err(unauthorized("sign in, or send `Authorization: Bearer TOKEN`")),
+        if caller.token().is_none() {
+            return Err(unauthorized("sign in, or send `Authorization: Bearer TOKEN`"));
         }
+        if caller.is_somebody_else().await? {
+            return Err(unauthorized("somebody else has signed in with this browser").about(PERSON_PARAMETER));
+        }
+        Ok(caller)
     }
+}
+
+fn person(parts: &Parts) -> Option<String> {
+    let in_query = || {
+        let mut pairs = parts.uri.query()?.split('&');
+        pairs
+            .find_map(|pair| pair.strip_prefix(PERSON_PARAMETER)?.strip_prefix('='))
+            .map(str::as_bytes)
+    };
+    let named = parts
+        .headers
+        .get(PERSON_HEADER)
+        .map(HeaderValue::as_bytes)
+        .or_else(in_query)?;
+    Some(
+        percent_encoding::percent_decode(named)
+            .decode_utf8_lossy()
+            .into_owned(),
+    )
 }
 
 fn unauthorized(why: &str) -> Problem {

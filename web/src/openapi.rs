@@ -74,7 +74,11 @@ fn values(object: &mut Value) -> impl Iterator<Item = &mut Value> {
 }
 
 fn add_errors(method: &str, operation: &mut Value) {
-    let of_change = if method == "get" { &[] } else { CHANGE_ERRORS };
+    let of_change = if matches!(method, "get" | "head" | "options") {
+        &[]
+    } else {
+        CHANGE_ERRORS
+    };
     let has_body = operation.get("requestBody").is_some();
     let of_body = if has_body { BODY_ERRORS } else { &[] };
     let Some(responses) = operation["responses"].as_object_mut() else {
@@ -87,7 +91,7 @@ fn add_errors(method: &str, operation: &mut Value) {
     }
     for (_, response) in responses
         .iter_mut()
-        .filter(|(status, _)| status.starts_with(['4', '5']))
+        .filter(|(status, _)| status.starts_with(['4', '5']) && method != "head")
     {
         response["content"] =
             json!({problem::MEDIA_TYPE: {"schema": {"$ref": "#/components/schemas/Problem"}}});

@@ -42,9 +42,14 @@ impl Problem {
 
     /// 400: a part of the request breaks a rule.
     pub fn invalid(field: impl Into<String>, detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, detail).about(field)
+    }
+
+    /// Names the part of the request that was refused.
+    pub fn about(self, field: impl Into<String>) -> Problem {
         Problem {
             field: Some(field.into()),
-            ..Problem::new(StatusCode::BAD_REQUEST, detail)
+            ..self
         }
     }
 

@@ -20,6 +20,7 @@ mod people;
 mod photos;
 mod server;
 mod session;
+mod tus;
 mod visits;
 
 /// Longest body of a route that sets no limit of its own, in bytes.
@@ -39,6 +40,7 @@ fn api() -> Routes {
         .merge(photos::routes())
         .merge(server::routes())
         .merge(session::routes())
+        .merge(tus::routes())
 }
 
 /// Everything that the listener serves.

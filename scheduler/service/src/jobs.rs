@@ -1,10 +1,13 @@
 //! The calls that submit photos and read their results.
 
+use jiff::civil::Date;
+use jiff::tz::Offset;
 use rebound_core::codec::client;
 use rebound_core::command::Open;
 use rebound_core::query::{GetJob, GetResults, GetTask, ListAllJobs, ListJobs};
 use rebound_core::reply::RequestError;
 use rebound_core::state::PLACE_FIELD;
+use rebound_core::state::visits::{DATE_LABEL, TODAY_LABEL, VISIT_LABEL, label, parse_date};
 use rebound_core::types::{JobId, TraceId};
 use rebound_core::write::{Append, Cancel, Close, Opened};
 use rebound_proto::v1;
@@ -36,8 +39,14 @@ pub async fn open_job(
     call: &CallContext,
     timeout_us: u64,
     trace: Option<TraceId>,
-    open: Open,
+    mut open: Open,
 ) -> Result<Opened, NodeError> {
+    if label(&open.labels, VISIT_LABEL).is_some() {
+        open.labels.retain(|(key, value)| {
+            let dates_visit = key == DATE_LABEL || key == TODAY_LABEL;
+            !dates_visit || parse_date(value).is_none_or(|date| has_begun(service, date))
+        });
+    }
     let mut origin = call.origin(timeout_us);
     origin.trace = trace.unwrap_or(origin.trace);
     let mut opened = service
@@ -48,6 +57,13 @@ pub async fn open_job(
         .map_err(|error| call.node_error(error))?;
     (opened.placeable, opened.outlook) = call.prospects(opened.placeable, opened.outlook);
     Ok(opened)
+}
+
+/// True if a day has begun somewhere on earth. A later date comes from a wrong clock. A visit ignores it, because a
+/// refusal would strand the photos.
+pub fn has_begun(service: &Service, date: Date) -> bool {
+    let earliest = Offset::constant(14).to_timestamp(date.into());
+    earliest.is_ok_and(|start| i128::from(start.as_microsecond()) <= service.host.wall_us().into())
 }
 
 /// Adds photos to an open job, and returns the offset of the next ones.

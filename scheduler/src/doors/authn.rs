@@ -71,13 +71,16 @@ impl Authenticator {
     }
 }
 
-/// The token of an `authorization: Bearer …` header.
+/// The token of an `authorization: Bearer …` header. The header may have the whole line that `rebound user add --token`
+/// prints, which ends with `/TOKEN`.
 fn bearer(headers: &HeaderMap) -> Option<&str> {
     headers
         .get("authorization")?
         .to_str()
         .ok()?
-        .strip_prefix("Bearer ")
+        .strip_prefix("Bearer ")?
+        .rsplit('/')
+        .next()
 }
 
 #[cfg(test)]

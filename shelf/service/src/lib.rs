@@ -18,6 +18,7 @@ mod duties;
 mod facts;
 mod galleries;
 mod lessons;
+mod open_uploads;
 mod pack_groups;
 mod pictures;
 mod reports;

@@ -12,6 +12,7 @@ use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
 use crate::facts::Facts;
 use crate::galleries::Galleries;
+use crate::open_uploads::OpenUploads;
 use crate::pack_groups::Doubts;
 use crate::pictures::Pictures;
 use crate::reports::Reports;
@@ -31,6 +32,7 @@ pub struct ShelfService {
     pub(crate) reports: Arc<Reports>,
     pub(crate) facts: Facts,
     pub(crate) galleries: Galleries,
+    pub(crate) open_uploads: OpenUploads,
     pub(crate) doubts: Doubts,
     pub(crate) strip_budget: StripBudget,
     pub(crate) fault_cache: FaultCache,
@@ -67,6 +69,7 @@ impl ShelfService {
             fault_cache: FaultCache::default(),
             pack_shots: Mutex::default(),
             threads,
+            open_uploads: OpenUploads::new(),
             catalogues,
             revisions,
             pictures,

@@ -46,6 +46,8 @@ fn each_role_has_its_calls() {
         "Uploads/Check",
         "Uploads/Delete",
         "Uploads/Store",
+        "Uploads/Begin",
+        "Uploads/Resume",
     ];
     let readers = [
         "Files/Galleries",

@@ -5,7 +5,8 @@
 //! 2. `store` runs on any server. It receives the bytes, strips them, and stores them safely (`receive`).
 //! 3. `add` has the leader record the photo and open its job, in one entry.
 //!
-//! A file whose third step never comes is deleted by the sweep. `states` says how far each photo is.
+//! A file whose third step never comes is deleted by the sweep. `states` says how far each photo is. `resumable`
+//! takes the same steps on the leader, for a photo that comes in many calls.
 
 use rebound_core::command::Open;
 use rebound_core::query::{CheckPhoto, GetFates, GetUploadUsage, GetVisitPhotos, VisitView};
@@ -25,11 +26,13 @@ use crate::shelf::{check_photos_of_rep, check_scene, job_of_visit};
 
 mod receive;
 mod resent;
+mod resumable;
 mod states;
 mod workers;
 
 pub use receive::Incoming;
 use receive::{check_length, fingerprint, store};
+use resumable::{begin, resume};
 pub(crate) use workers::{may_cut, photo_for_worker};
 
 calls! {
@@ -38,6 +41,8 @@ calls! {
     "Uploads/Check", VISIT => check(v1::CheckUploadRequest) -> v1::CheckUploadReply;
     "Uploads/Store", VISIT => store(Incoming) -> v1::UploadReceipt;
     "Uploads/Add", VISIT => add(v1::AddUploadRequest) -> v1::AddUploadReply;
+    "Uploads/Begin", VISIT => begin(v1::CheckUploadRequest) -> v1::UploadProgress;
+    "Uploads/Resume", VISIT => resume(v1::ResumeUploadRequest) -> v1::UploadProgress;
     "Uploads/List", READ_REPORT => list(v1::ListUploadsRequest) -> v1::ListUploadsReply;
     "Uploads/Get", READ_REPORT => get(v1::GetUploadRequest) -> Parts;
     "Uploads/Delete", VISIT => delete(v1::DeleteUploadsRequest) -> v1::Nothing;

@@ -189,6 +189,47 @@ impl<'a> App<'a> {
         .unwrap();
     }
 
+    /// Sends a photo in parts, as the rep's page does. After a failure it asks where to go on, or begins again.
+    pub async fn upload_in_parts(
+        &self,
+        visit: &str,
+        photo: &str,
+        replaces: &str,
+        content: &Bytes,
+    ) -> Result<(), ApiError> {
+        let check = v1::CheckUploadRequest {
+            visit: visit.to_owned(),
+            photo: photo.to_owned(),
+            replaces: replaces.to_owned(),
+            bytes: content.len() as u64,
+            ..Default::default()
+        };
+        loop {
+            let begun = self
+                .repeat(async |leader| Uploads(leader).begin(&self.call, check.clone()).await)
+                .await?;
+            let sent = self.repeat(async |leader| {
+                let mut part = v1::ResumeUploadRequest {
+                    upload: begun.upload.clone(),
+                    ..Default::default()
+                };
+                loop {
+                    let offset = Uploads(leader).resume(&self.call, part.clone()).await?.offset as usize;
+                    if offset == content.len() {
+                        return Ok(());
+                    }
+                    part.offset = Some(offset as u64);
+                    part.content =
+                        content.slice(offset..content.len().min(offset + content.len().div_ceil(3)));
+                }
+            });
+            match sent.await {
+                Err(error) if error.code == ErrorCode::NotFound => {}
+                ended => return ended,
+            }
+        }
+    }
+
     /// Sends a photo in three calls, as the web door of any server does.
     pub async fn upload(
         &self,

@@ -106,10 +106,22 @@ impl Rep<'_> {
     async fn take(&mut self, id: &str, replaces: &str) -> Bytes {
         wait(self.dice.random_range(0..8 * SECOND)).await;
         let (cluster, content) = (self.app.cluster, shop::photo(self.app.tenant, &mut self.dice));
-        let upload = || self.app.upload(&self.visit, id, replaces, &content);
+        let (app, visit, is_in_parts) = (&self.app, self.visit.as_str(), self.dice.random_bool(0.4));
+        let upload = async || {
+            if !is_in_parts {
+                return app.upload(visit, id, replaces, &content).await.unwrap().photo;
+            }
+            app.upload_in_parts(visit, id, replaces, &content).await.unwrap();
+            let listed = call!(app, Uploads.list, ListUploadsRequest { visit: visit }).unwrap();
+            listed.photos.into_iter().find(|photo| photo.id == id)
+        };
         // An impatient phone sends it twice at once.
         let replies = join_all((0..1 + u8::from(self.dice.random_bool(0.15))).map(|_| upload())).await;
-        let mut told = Vec::from_iter(replies.into_iter().map(|reply| reply.unwrap().photo.unwrap()));
+        let mut told = Vec::from_iter(
+            replies
+                .into_iter()
+                .map(|photo| photo.expect("W1: an acknowledged photo is missing")),
+        );
         assert!(
             told.iter().all(|one| one.job == told[0].job),
             "W1: a photo has two jobs"

@@ -50,16 +50,16 @@ struct PhotoUrl {
 /// The bytes of a photo.
 #[derive(ToSchema)]
 #[schema(value_type = String, format = Binary)]
-struct PhotoBytes(#[expect(dead_code, reason = "it only describes a body")] Vec<u8>);
+pub(super) struct PhotoBytes(#[expect(dead_code, reason = "it only describes a body")] Vec<u8>);
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-struct AboutPhoto {
+pub(super) struct AboutPhoto {
     /// The id of an earlier photo of the visit that this one replaces.
-    replaces: Option<String>,
+    pub replaces: Option<String>,
     /// What the photo shows. By default that of the replaced photo, or else the report decides.
     #[param(pattern = "^(main|display|cooler)$")]
-    scene: Option<String>,
+    pub scene: Option<String>,
 }
 
 /// Add a photo to a visit
@@ -212,13 +212,16 @@ async fn store(
         .scan((), |(), part| std::future::ready(part.ok()));
     let mut here = UploadsClient::new(caller.here().streaming().channel());
     let stored = here.store(iter([first]).chain(whole).boxed()).boxed().await;
-    stored.map(tonic::Response::into_inner).map_err(|status| {
-        if crate::problem::refusal(&status).field == UPLOAD_FORMAT_FIELD {
-            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, status.message())
-        } else {
-            status.into()
-        }
-    })
+    stored.map(tonic::Response::into_inner).map_err(upload_problem)
+}
+
+/// Gives a photo of the wrong format its own status.
+pub(super) fn upload_problem(status: tonic::Status) -> Problem {
+    if crate::problem::refusal(&status).field == UPLOAD_FORMAT_FIELD {
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, status.message())
+    } else {
+        status.into()
+    }
 }
 
 /// The photos of a visit, with reasons in this language; empty: in that of the catalogue.

@@ -133,11 +133,12 @@ async fn get_session(caller: Caller) -> Result<Response, Problem> {
     describe(&caller.here()).await
 }
 
-/// Signs out: clears the cookie.
+/// Signs out: clears the cookie, unless `Rebound-Person` names somebody else than its owner.
 #[utoipa::path(delete, path = "/v1/session", tag = "session", security(()),
     responses((status = 204, description = "The browser has no session any more.")))]
 async fn sign_out(Anybody(caller): Anybody) -> impl IntoResponse {
-    (StatusCode::NO_CONTENT, cookie(&caller, "", 0))
+    let is_own = !caller.is_somebody_else().await.unwrap_or(false);
+    (StatusCode::NO_CONTENT, is_own.then(|| cookie(&caller, "", 0)), ())
 }
 
 /// Creates a link that signs the caller in on another device. It works once, for an hour.

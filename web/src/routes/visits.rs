@@ -32,7 +32,7 @@ struct NewVisit {
     /// The store's number in the catalogue.
     #[schema(example = "S0001")]
     store: String,
-    /// The date in the store; by default today in UTC.
+    /// The date in the store. Without one, or with one that has not begun anywhere on earth, it is today in UTC.
     #[schema(format = Date)]
     date: Option<String>,
     /// Who visits the store; by default the caller. A rep may name only herself.

@@ -16,7 +16,7 @@ use rebound_shelf::visit::SceneKind;
 
 use super::{answer, correct};
 use crate::cmd::select::ask_yes_no;
-use crate::cmd::submit::visit::{date, label, replaces, today, warn};
+use crate::cmd::submit::visit::{date, label, replaces, today, visit_date, warn};
 use crate::cmd::submit::{self, JobArgs};
 
 /// The subcommands of `rebound visit`.
@@ -79,7 +79,7 @@ pub struct OpenArgs {
     #[arg(long, value_name = "NAME")]
     rep: Option<String>,
     /// The date in the store, such as 2026-12-28 [default: today on this machine]
-    #[arg(long, value_name = "DATE", value_parser = date)]
+    #[arg(long, value_name = "DATE", value_parser = visit_date)]
     date: Option<Date>,
     /// An id of your own [default: the name, unless that is taken]
     #[arg(long)]

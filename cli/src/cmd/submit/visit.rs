@@ -31,7 +31,7 @@ pub struct VisitArgs {
     #[arg(long, value_name = "NAME", requires = "visit")]
     rep: Option<String>,
     /// The date in the store, such as 2026-12-28. Another date is another visit [default: today on this machine]
-    #[arg(long, value_name = "DATE", value_parser = date, requires = "visit")]
+    #[arg(long, value_name = "DATE", value_parser = visit_date, requires = "visit")]
     date: Option<Date>,
     /// The photos replace this earlier photo of the visit: its file name or its URI
     #[arg(long, value_name = "PHOTO", requires = "visit")]
@@ -72,6 +72,15 @@ pub fn replaces(photo: &str) -> Result<Label, Failure> {
 /// Parses a date on the command line.
 pub fn date(text: &str) -> Result<Date, String> {
     parse_date(text).ok_or_else(|| "write a date such as 2026-12-28".to_owned())
+}
+
+/// Parses the date of a new visit. Tomorrow passes, because the store may be in another time zone.
+pub fn visit_date(text: &str) -> Result<Date, String> {
+    let (date, today) = (date(text)?, today());
+    if (date - today).get_days() > 1 {
+        return Err(format!("a visit cannot be in the future; today is {today}"));
+    }
+    Ok(date)
 }
 
 /// Today's date on this machine: in the zone that `TZ` names, or else in the system's.

@@ -220,6 +220,8 @@ pass_on! {
     v1::uploads_server::Uploads => Uploads;
     check(CheckUploadRequest) -> CheckUploadReply;
     add(AddUploadRequest) -> AddUploadReply;
+    begin(CheckUploadRequest) -> UploadProgress;
+    resume(ResumeUploadRequest) -> UploadProgress;
     list(ListUploadsRequest) -> ListUploadsReply;
     delete(DeleteUploadsRequest) -> Nothing;
     usage(UploadUsageRequest) -> UploadUsage;

@@ -14,7 +14,7 @@ use rebound_core::state::visits::{
 use rebound_core::types::JobId;
 use rebound_proto::v1;
 use rebound_service::documents::unless_damaged;
-use rebound_service::jobs::open_job;
+use rebound_service::jobs::{has_begun, open_job};
 use rebound_service::{ApiError, CallContext, ErrorCode};
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::report::is_unknown_store;
@@ -55,7 +55,7 @@ pub(super) async fn open_visit(
         store: request.store,
         rep: request.rep,
         recogniser: request.recogniser,
-        date: date("date", &request.date)?,
+        date: date("date", &request.date)?.filter(|date| has_begun(service, *date)),
         idle: match request.close_after_us {
             0 => VISIT_IDLE,
             us => us,

@@ -18,6 +18,7 @@ use rebound_service::{ApiError, CallContext, ErrorCode};
 use rebound_strip::{Format, HEAD_BYTES};
 use tokio::time::{Instant, timeout_at};
 
+use crate::open_uploads::Receiver;
 use crate::service::ShelfService;
 use crate::upload_memory::BUDGET_BYTES;
 
@@ -81,27 +82,67 @@ pub(super) async fn store(
 ) -> Result<v1::UploadReceipt, ApiError> {
     let until = Instant::now() + PHOTO_TIMEOUT;
     let mut message = next(&mut messages, until).await?;
-    let mut spool = None;
-    if !message.compare_only {
-        spool = Some(service.files.spool(call.environment()).await?);
-    }
-    let (mut hash, mut head, mut bytes) = (Digest::hasher(), Vec::new(), 0);
+    let mut receiver = begin(service, call, message.compare_only).await?;
     loop {
-        bytes += message.content.len() as u64;
-        check_length(bytes)?;
-        head.extend(message.content.iter().take(HEAD_BYTES - head.len()));
-        if head.len() == HEAD_BYTES || message.last {
-            Format::of(&head).map_err(refuse)?;
-        }
-        hash.update(&message.content);
-        if let Some(spool) = spool.as_mut().filter(|_| !message.content.is_empty()) {
-            spool.write(std::mem::take(&mut message.content)).await?;
-        }
+        write(&mut receiver, message.content).await?;
         if message.last {
-            break;
+            return finish(service, call, receiver).await;
         }
         message = next(&mut messages, until).await?;
     }
+}
+
+pub(super) async fn begin(
+    service: &ShelfService,
+    call: &CallContext,
+    compare_only: bool,
+) -> Result<Receiver, ApiError> {
+    let mut spool = None;
+    if !compare_only {
+        spool = Some(service.files.spool(call.environment()).await?);
+    }
+    Ok(Receiver {
+        spool,
+        hash: Digest::hasher(),
+        head: Vec::new(),
+        bytes: 0,
+    })
+}
+
+/// Takes the next part. What is no photo is refused by its first bytes.
+pub(super) async fn write(receiver: &mut Receiver, part: Bytes) -> Result<(), ApiError> {
+    let Receiver {
+        spool,
+        hash,
+        head,
+        bytes,
+    } = receiver;
+    *bytes += part.len() as u64;
+    check_length(*bytes)?;
+    head.extend(part.iter().take(HEAD_BYTES - head.len()));
+    if head.len() == HEAD_BYTES {
+        Format::of(head).map_err(refuse)?;
+    }
+    hash.update(&part);
+    if let Some(spool) = spool.as_mut().filter(|_| !part.is_empty()) {
+        spool.write(part).await?;
+    }
+    Ok(())
+}
+
+/// Stores a photo that has arrived whole.
+pub(super) async fn finish(
+    service: &ShelfService,
+    call: &CallContext,
+    receiver: Receiver,
+) -> Result<v1::UploadReceipt, ApiError> {
+    let Receiver {
+        spool,
+        hash,
+        head,
+        bytes,
+    } = receiver;
+    Format::of(&head).map_err(refuse)?;
     let digest = Digest::from(hash);
     let file = match spool {
         Some(spool) => strip_and_put(service, call, spool, bytes as u32, digest)

@@ -36,6 +36,8 @@ async fn get_picture(caller: Caller, Path(digest): Path<String>) -> Result<Respo
     let headers = [
         (header::CONTENT_TYPE, kind),
         (header::CACHE_CONTROL, "private, max-age=86400, immutable"),
+        // A browser's copy must not serve whoever signs in next.
+        (header::VARY, "cookie, authorization"),
     ];
     Ok((headers, Body::from_stream(stream::iter([Ok(first)]).chain(parts))).into_response())
 }

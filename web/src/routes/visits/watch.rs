@@ -9,13 +9,13 @@ use rebound_api::uploads::VisitPhoto;
 use rebound_proto::v1;
 use serde::Serialize;
 use tokio::time::Instant;
-use utoipa::{OpenApi, ToSchema};
+use utoipa::ToSchema;
 use utoipa_axum::routes;
 
 use super::views::Visit;
 use crate::language::Preferred;
 use crate::routes::photos::photo_states;
-use crate::{Caller, Path, Problem, Routes, sse};
+use crate::{Caller, Json, Path, Problem, Routes, sse};
 
 /// Longest time for which one call watches a visit. The next call checks the credentials again.
 const WATCH: Duration = Duration::from_secs(10);
@@ -26,13 +26,10 @@ const OUTAGE_MAX: Duration = Duration::from_secs(30);
 /// Pause before such a read is repeated.
 const OUTAGE_PAUSE: Duration = Duration::from_millis(200);
 
-/// OpenAPI 3.1 cannot say what events hold, so no operation refers to this schema.
-#[derive(OpenApi)]
-#[openapi(components(schemas(VisitEvent)))]
-struct EventSchemas;
-
 pub(super) fn routes() -> Routes {
-    Routes::with_openapi(EventSchemas::openapi()).routes(routes!(watch_visit))
+    Routes::new()
+        .routes(routes!(watch_visit))
+        .routes(routes!(get_visit_state))
 }
 
 /// Repeats a read that fails because the leader has gone or is busy.
@@ -112,6 +109,19 @@ async fn next_state(
             return Ok((event, version));
         }
     }
+}
+
+/// Reads what the next event of a visit would say.
+///
+/// For a client behind a proxy that holds events back.
+#[utoipa::path(get, path = "/v1/visits/{id}/state", tag = "visits", params(("id" = String, Path), Preferred),
+    responses((status = 200, description = "The visit and its photos.", body = VisitEvent)))]
+async fn get_visit_state(
+    caller: Caller,
+    Path(id): Path<String>,
+    language: Preferred,
+) -> Result<Json<VisitEvent>, Problem> {
+    Ok(Json(next_state(&caller, &id, &language, 0).await?.0))
 }
 
 /// Follows a visit with server-sent events.
