@@ -1,19 +1,35 @@
-// Calls to the HTTP API, and its event streams.
+// Calls to the HTTP API.
+
+import { setClock } from "./clock.js";
+
+/** @typedef {{environment: string, name: string}} Person */
 
 /** A call that failed. `status` is 0 if no answer came. */
 export class Problem extends Error {
   /**
    * @param {number} status
    * @param {string} detail
+   * @param {string} [field] The part of the request that was refused.
    */
-  constructor(status, detail) {
+  constructor(status, detail, field) {
     super(detail);
     this.status = status;
+    this.field = field;
   }
 
   /** True if the same call may succeed later. */
   get isTemporary() {
     return [0, 408, 429].includes(this.status) || this.status >= 500;
+  }
+
+  /** True if the server knows the caller, and does not do this for her. */
+  get isRefusal() {
+    return !this.isTemporary && this.status !== 401;
+  }
+
+  /** An answer that is not ours, such as the page of a shop's wireless network. */
+  static intercepted() {
+    return new Problem(0, "Something on the network has answered in the server's place.", "network");
   }
 
   /** @param {unknown} error */
@@ -24,6 +40,27 @@ export class Problem extends Error {
 
 /** @type {Record<string, string>} */
 const credentials = {};
+/** @type {Person | undefined} */
+let ownPerson;
+/** @type {(problem: Problem) => void} */
+let onUnauthorized = () => {};
+
+/**
+ * Names this person in every call. The server refuses it if the cookie is somebody else's by then.
+ * @param {Person} person
+ * @param {(problem: Problem) => void} listener Hears each 401.
+ */
+export function actFor(person, listener) {
+  [ownPerson, onUnauthorized] = [person, listener];
+}
+
+/**
+ * Names the person in an address without a query, for an element that sends no headers.
+ * @param {string} url
+ */
+export function withPerson(url) {
+  return ownPerson ? url + path`?person=${ownPerson.environment}/${ownPerson.name}` : url;
+}
 
 /**
  * Sends this token with every call, in place of the cookie.
@@ -57,7 +94,9 @@ export function query(values) {
  * @property {unknown} [json]
  * @property {BodyInit} [body]
  * @property {Record<string, string>} [headers]
- * @property {AbortSignal} [signal] Ends the call. Without one, a call ends after 20 s.
+ * @property {AbortSignal} [signal] Ends the call.
+ * @property {number} [silenceMs] Ends the call when no byte of the answer has come for this long; without a signal, 20 s.
+ * @property {Person} [person] By default the one of {@link actFor}.
  */
 
 /**
@@ -65,18 +104,73 @@ export function query(values) {
  * @param {string} url
  * @param {Options} [options]
  */
-export async function request(url, { method, json, body, headers, signal } = {}) {
-  const response = await fetch(url, {
+export async function request(url, { method, json, body, headers, signal, silenceMs = signal ? 0 : 20_000, person = ownPerson } = {}) {
+  const silence = watchSilence(silenceMs, signal);
+  const failed = (/** @type {unknown} */ error) => {
+    silence.end();
+    throw Problem.from(error);
+  };
+  const answer = await fetch(url, {
     method,
     body: json === undefined ? body : JSON.stringify(json),
-    headers: { ...credentials, ...(json === undefined ? {} : { "Content-Type": "application/json" }), ...headers },
-    signal: signal ?? AbortSignal.timeout(20_000),
-    // A shop's wireless network may redirect to its own page. That is no answer of ours.
-    redirect: "error",
-  }).catch((error) => Promise.reject(Problem.from(error)));
-  if (response.ok) return response;
-  const problem = await response.json().catch(() => ({}));
-  throw new Problem(response.status, problem.detail ?? `The server answered ${response.status}.`);
+    headers: {
+      ...credentials,
+      ...(person && { "Rebound-Person": path`${person.environment}/${person.name}` }),
+      ...(json !== undefined && { "Content-Type": "application/json" }),
+      ...headers,
+    },
+    signal: silence.signal,
+    redirect: "manual",
+  }).catch(failed);
+  const type = answer.headers.get("Content-Type") ?? "";
+  const isOurs = answer.ok ? !type.startsWith("text/html") : type.startsWith("application/problem+json");
+  // A proxy of ours may find a body too large, or no server. Any other foreign answer says nothing about the call.
+  if (!isOurs && ![413, 502, 503, 504].includes(answer.status)) failed(Problem.intercepted());
+  if (isOurs && answer.headers.get("Cache-Control") === "no-store") setClock(answer.headers.get("Date"));
+  if (!answer.ok) {
+    const { detail, field } = await answer.json().catch(() => ({}));
+    const problem = new Problem(answer.status, detail ?? `The server answered ${answer.status}.`, field);
+    if (problem.status === 401) onUnauthorized(problem);
+    failed(problem);
+  }
+  const reader = answer.status !== 204 && answer.body?.getReader();
+  if (!reader) {
+    silence.end();
+    return answer;
+  }
+  const parts = new ReadableStream({
+    async pull(stream) {
+      silence.heard();
+      const { value, done } = await reader.read().catch(failed);
+      if (!done) return stream.enqueue(value);
+      silence.end();
+      stream.close();
+    },
+  });
+  return new Response(parts, answer);
+}
+
+/**
+ * A signal that fires with another one, or when `heard` was not called for this long.
+ * @param {number} ms 0: no limit.
+ * @param {AbortSignal} [other]
+ */
+function watchSilence(ms, other) {
+  const controller = new AbortController();
+  const abort = () => controller.abort();
+  let timer = 0;
+  const heard = () => {
+    clearTimeout(timer);
+    if (ms) timer = setTimeout(abort, ms);
+  };
+  const end = () => {
+    clearTimeout(timer);
+    other?.removeEventListener("abort", abort);
+  };
+  heard();
+  other?.addEventListener("abort", abort);
+  if (other?.aborted) abort();
+  return { signal: controller.signal, heard, end };
 }
 
 /**
@@ -91,81 +185,17 @@ export async function call(url, options) {
 }
 
 /**
- * Follows an event stream, and opens it again when it breaks. The browser's own `EventSource` gives up after one 503.
- * A hidden tab closes its stream, because HTTP/1.1 has only six connections for all tabs.
- * @param {string} url
- * @param {object} listeners
- * @param {(data: any) => void} listeners.onEvent
- * @param {(problem: Problem) => void} listeners.onProblem Hears why the stream broke.
- * @param {number} listeners.silenceMs A stream that is silent for this long counts as broken.
- * @returns {() => void} Ends it.
+ * Reads a list to its end, page by page.
+ * @param {string} url With a query.
+ * @param {string} field The field of a page that has its rows.
+ * @param {number} [rowsMax] No further page is read once there are this many.
+ * @returns {Promise<any[]>}
  */
-export function watch(url, { onEvent, onProblem, silenceMs }) {
-  let close = () => {};
-  let failures = 0;
-
-  function open() {
-    close();
-    if (document.hidden) return;
-    const stream = new AbortController();
-    let isClosed = false;
-    let timer = 0;
-    const heard = () => {
-      clearTimeout(timer);
-      timer = setTimeout(() => stream.abort(), silenceMs);
-    };
-    close = () => {
-      isClosed = true;
-      clearTimeout(timer);
-      stream.abort();
-    };
-    heard();
-    read(url, stream.signal, heard, (data) => {
-      failures = 0;
-      onEvent(data);
-    }).catch((error) => {
-      if (isClosed) return;
-      close();
-      const problem = Problem.from(error);
-      onProblem(problem);
-      // The random part keeps a thousand pages from coming back at the same moment.
-      const pause = problem.isTemporary ? Math.min(200 * ++failures, 2000) : 10_000;
-      timer = setTimeout(open, pause * (0.5 + Math.random()));
-    });
+export async function callAll(url, field, rowsMax = Infinity) {
+  const rows = [];
+  for (let cursor = ""; ; ) {
+    const page = await call(cursor ? url + path`&cursor=${cursor}` : url);
+    rows.push(...page[field]);
+    if (!(cursor = page.next) || rows.length >= rowsMax) return rows;
   }
-
-  open();
-  addEventListener("online", open);
-  document.addEventListener("visibilitychange", open);
-  return () => {
-    close();
-    removeEventListener("online", open);
-    document.removeEventListener("visibilitychange", open);
-  };
-}
-
-/**
- * Reads events until the stream breaks or ends, and then throws.
- * @param {string} url
- * @param {AbortSignal} signal
- * @param {() => void} onBytes
- * @param {(data: any) => void} onEvent
- */
-async function read(url, signal, onBytes, onEvent) {
-  const { body } = await request(url, { signal });
-  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (let part; (part = await reader?.read()) && !part.done; ) {
-    onBytes();
-    const events = (rest + part.value).split("\n\n");
-    rest = events.pop() ?? "";
-    for (const event of events) {
-      const data = /^data: ?(.*)/ms.exec(event)?.[1];
-      if (!data) continue;
-      const value = JSON.parse(data);
-      if (/^event: ?problem$/m.test(event)) throw new Problem(value.status, value.detail);
-      onEvent(value);
-    }
-  }
-  throw new Problem(0, "The server has ended the stream.");
 }

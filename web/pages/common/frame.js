@@ -1,10 +1,10 @@
 // Signs in, and shows the bar at the top of the pages for desks.
 
-import { call } from "./api.js";
 import { html, render } from "./preact.js";
+import { openSession, useAccess } from "./session.js";
 import { Loading, ProblemNotice, useLoad } from "./ui.js";
 
-/** @typedef {{name: string, role: string, environment: string, visit: string | null}} Session */
+/** @import { Session } from "./session.js" */
 
 /** The pages, and the roles that can use them. The servers check each call by themselves. */
 const PAGES = [
@@ -24,8 +24,11 @@ export function pagesOf(session) {
  */
 export function start(Page) {
   function Frame() {
-    const { value: session, problem } = useLoad(() => /** @type {Promise<Session>} */ (call("/v1/session")), []);
-    if (problem?.status === 401) location.replace("/signin");
+    const { value: session, problem } = useLoad(() => openSession(), []);
+    if (useAccess() !== "granted" || problem?.status === 401) {
+      location.replace("/signin");
+      return null;
+    }
     const link = (/** @type {PAGES[0]} */ page) =>
       html`<a href=${page.url} aria-current=${page.url === location.pathname ? "page" : undefined}>${page.name}</a>`;
     return html`<header class="bar">

@@ -1,7 +1,7 @@
-// What the page keeps on the phone, in IndexedDB: the outbox, and copies of what the server said.
+// The browser's database, IndexedDB. It holds the rep's outbox, and copies of what the server said.
 
-/** Copies are deleted after this time. The outbox never is. */
-const COPIES_LAST_MS = 3 * 24 * 3600 * 1000;
+/** A database that is silent for this long counts as broken. Safari's may never answer. */
+const PATIENCE_MS = 8000;
 
 /** @type {Promise<IDBDatabase> | undefined} */
 let database;
@@ -15,61 +15,67 @@ function open() {
       opening.result.createObjectStore("copies").createIndex("at", "at");
     };
     opening.onsuccess = () => {
-      // A phone may close the database while its camera is open.
-      opening.result.onclose = () => (database = undefined);
+      opening.result.onversionchange = () => opening.result.close();
       resolve(opening.result);
     };
-    opening.onerror = () => {
-      database = undefined;
-      reject(opening.error);
-    };
+    opening.onerror = () => reject(opening.error);
   });
 }
 
 /**
  * Makes one request in a transaction of its own, and returns its result once the transaction is on disk.
+ *
+ * A phone may drop the connection without an event, for example while its camera is open. So a failed request is made
+ * once more on a new connection, and must be safe to repeat.
  * @template T
  * @param {"outbox" | "copies"} name
  * @param {IDBTransactionMode} mode
  * @param {(store: IDBObjectStore) => IDBRequest<T>} ask
  * @returns {Promise<T>}
  */
-export async function transact(name, mode, ask) {
-  const durability = name === "outbox" ? "strict" : "relaxed";
-  const transaction = (await (database ??= open())).transaction(name, mode, { durability });
-  const request = ask(transaction.objectStore(name));
-  return new Promise((resolve, reject) => {
-    transaction.oncomplete = () => resolve(request.result);
-    transaction.onabort = () => reject(transaction.error);
-  });
+export function transact(name, mode, ask) {
+  /** @returns {Promise<T>} */
+  const attempt = () =>
+    new Promise((resolve, reject) => {
+      const connection = (database ??= open());
+      const timer = setTimeout(() => fail(new DOMException("The database does not answer.", "TimeoutError")), PATIENCE_MS);
+      const fail = (/** @type {unknown} */ error) => {
+        clearTimeout(timer);
+        if (database === connection) database = undefined;
+        connection.then((broken) => broken.close(), () => {});
+        reject(error);
+      };
+      const run = (/** @type {IDBDatabase} */ opened) => {
+        const transaction = opened.transaction(name, mode, { durability: name === "outbox" ? "strict" : "relaxed" });
+        const request = ask(transaction.objectStore(name));
+        transaction.onabort = () => fail(transaction.error);
+        transaction.oncomplete = () => {
+          clearTimeout(timer);
+          resolve(request.result);
+        };
+      };
+      connection.then(run).catch(fail);
+    });
+  return attempt().catch(attempt);
 }
 
 /**
- * Keeps a copy for dead spots. The server has the original, so a full phone may refuse it.
+ * Stores a small value at once, in `localStorage`. A full phone may refuse it.
  * @param {string} key
  * @param {unknown} value
  */
-export async function remember(key, value) {
-  await transact("copies", "readwrite", (copies) => copies.put({ value, at: Date.now() }, key)).catch(() => {});
+export function keep(key, value) {
+  try {
+    localStorage.setItem(key, JSON.stringify(value));
+  } catch (error) {
+    console.warn(`${key} was not stored.`, error);
+  }
 }
 
 /**
  * @param {string} key
- * @returns {Promise<any>} `undefined` if there is no copy.
+ * @returns {any} What {@link keep} has stored, or else `null`.
  */
-export async function recall(key) {
-  return (await transact("copies", "readonly", (copies) => copies.get(key)).catch(() => undefined))?.value;
-}
-
-/** Deletes all copies. */
-export function forgetAll() {
-  return transact("copies", "readwrite", (copies) => copies.clear());
-}
-
-/** Deletes old copies. */
-export async function forgetOld() {
-  const old = IDBKeyRange.upperBound(Date.now() - COPIES_LAST_MS);
-  for (const key of await transact("copies", "readonly", (copies) => copies.index("at").getAllKeys(old))) {
-    await transact("copies", "readwrite", (copies) => copies.delete(key));
-  }
+export function kept(key) {
+  return JSON.parse(localStorage.getItem(key) ?? "null");
 }

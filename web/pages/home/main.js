@@ -3,16 +3,16 @@
 import { call } from "../common/api.js";
 import { pagesOf, start } from "../common/frame.js";
 import { html, useState } from "../common/preact.js";
+import { signOut } from "../common/session.js";
 import { Confirm, Dialog, Icon, Loading, ProblemNotice, QrLink, useLoad } from "../common/ui.js";
 import { People } from "./people.js";
 
-/** @import { Session } from "../common/frame.js" */
+/** @import { Session } from "../common/session.js" */
 
 /** @param {{session: Session}} props */
 function Home({ session }) {
   const [dialog, setDialog] = useState("");
   const close = () => setDialog("");
-  const signOut = () => call("/v1/session", { method: "DELETE" }).then(() => location.replace("/signin"));
   if (session.role === "rep") {
     location.replace("/rep");
     return null;
@@ -33,7 +33,7 @@ function Home({ session }) {
     </div>
     ${dialog === "device" && html`<${OtherDevice} onClose=${close} />`}
     ${dialog === "out" &&
-    html`<${Confirm} title="Sign out?" verb="Sign out" onConfirm=${signOut} onClose=${close}>
+    html`<${Confirm} title="Sign out?" verb="Sign out" onConfirm=${() => signOut(session)} onClose=${close}>
       <p>You need a new link to sign in again.</p>
     <//>`}
   </main>`;

@@ -4,7 +4,7 @@ import { call, path } from "../common/api.js";
 import { html, useState } from "../common/preact.js";
 import { Confirm, Dialog, Loading, ProblemNotice, QrLink, useLoad } from "../common/ui.js";
 
-/** @import { Session } from "../common/frame.js" */
+/** @import { Session } from "../common/session.js" */
 /** @typedef {{name: string, role: string, revoked: boolean}} Person */
 
 const ROLES = ["rep", "reader", "submitter", "operator"];

@@ -1,6 +1,7 @@
 // The frame that the page shows: the live one, or that of a past moment.
 
-import { query, watch } from "../common/api.js";
+import { query } from "../common/api.js";
+import { watch } from "../common/events.js";
 import { useEffect, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
 import { read, rfc3339 } from "./view.js";
@@ -20,12 +21,11 @@ export function useLive(environment) {
   useEffect(
     () =>
       watch(`/v1/map/events${query({ environment })}`, {
+        stateUrl: `/v1/map/frame${query({ environment })}`,
+        pollMs: 1000,
         silenceMs: SILENCE_MS,
         onEvent: (frame) => setState({ frame }),
-        onProblem(problem) {
-          if (problem.status === 401) location.replace("/signin");
-          setState(({ frame }) => ({ frame: problem.isTemporary ? frame : undefined, problem }));
-        },
+        onProblem: (problem) => setState(({ frame }) => ({ frame: problem.isTemporary ? frame : undefined, problem })),
       }),
     [environment],
   );

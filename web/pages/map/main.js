@@ -20,7 +20,7 @@ import { go, useView } from "./view.js";
 import { World } from "./world.js";
 
 /** @import { Problem } from "../common/api.js" */
-/** @import { Session } from "../common/frame.js" */
+/** @import { Session } from "../common/session.js" */
 /** @import { Frame } from "./types.js" */
 /** @import { View } from "./view.js" */
 

@@ -1,6 +1,6 @@
 // The catalogue: its lists, and its products with their pictures.
 
-import { call, path } from "../common/api.js";
+import { call, path, withPerson } from "../common/api.js";
 import { count } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
@@ -65,7 +65,7 @@ function Lists({ newest }) {
       return html`<li class="card tile">
         <h2>${title}</h2>
         <p class="headline"><b class="value">${count(newest[field])}</b></p>
-        ${newest[field] > 0 && newest.files.includes(file) && html`<a class="basis" href=${url} download=${file} aria-label="Download ${title}">Download</a>`}
+        ${newest[field] > 0 && newest.files.includes(file) && html`<a class="basis" href=${withPerson(url)} download=${file} aria-label="Download ${title}">Download</a>`}
       </li>`;
     })}
   </ul>`;

@@ -1,6 +1,6 @@
 // The team's visits, the newest first. An operator can move or delete them.
 
-import { call, path, query } from "../common/api.js";
+import { call, path, query, withPerson } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { percent } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
@@ -116,7 +116,7 @@ function Photos({ visit }) {
   if (!photos.length) return value && html`<small>No uploaded photo is kept.</small>`;
   const words = [counted(photos.length, "photo"), bad && `${bad} to take again`, ...new Set(photos.map(({ scene }) => scene && SCENES[scene]))];
   return html`<a class="strip" href=${link({ visit: visit.id })}>
-    ${photos.slice(0, PHOTOS_MAX).map(({ id }) => html`<img key=${id} class="photo" loading="lazy" decoding="async" alt="" src=${photoUrl(visit.id, id)} />`)}
+    ${photos.slice(0, PHOTOS_MAX).map(({ id }) => html`<img key=${id} class="photo" loading="lazy" decoding="async" alt="" src=${withPerson(photoUrl(visit.id, id))} />`)}
     <small>${words.filter(Boolean).join(" · ")}</small>
   </a>`;
 }

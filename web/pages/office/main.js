@@ -18,7 +18,7 @@ import { View } from "./view.js";
 import { Visit, Visits } from "./visits.js";
 import { COMMON, VIEWS } from "./words.js";
 
-/** @import { Session } from "../common/frame.js" */
+/** @import { Session } from "../common/session.js" */
 /** @import { Values } from "./address.js" */
 /** @import { Period } from "./periods.js" */
 

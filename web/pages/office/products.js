@@ -1,6 +1,6 @@
 // Searches the products of the catalogue, and shows their pictures.
 
-import { call, path, query } from "../common/api.js";
+import { call, path, query, withPerson } from "../common/api.js";
 import { html, useState } from "../common/preact.js";
 import { useLoad, useSettled } from "../common/ui.js";
 
@@ -42,7 +42,7 @@ export function useProducts(limit, first = "") {
  */
 export function ProductFace({ product: { sku, name, brand, category, size, pictures } }) {
   return html`${pictures.length
-      ? html`<img class="shot" loading="lazy" alt="" src=${path`/v1/pictures/${pictures[0]}`} />`
+      ? html`<img class="shot" loading="lazy" alt="" src=${withPerson(path`/v1/pictures/${pictures[0]}`)} />`
       : html`<small class="shot none">No picture</small>`}
     <b><bdi>${name || sku}</bdi></b>
     <small><bdi>${[sku, brand, category, !name.includes(size) && size].filter(Boolean).join(" · ")}</bdi></small>`;

@@ -1,65 +1,72 @@
-// Takes photos, shrinks them, and puts them into the outbox.
+// Takes photos, and puts them into the outbox.
 
 import { query } from "../common/api.js";
+import { now } from "../common/clock.js";
 import { html, useRef } from "../common/preact.js";
 import { photoUrl } from "../report/photos.js";
 import { enqueue } from "./outbox.js";
-import { remember } from "./storage.js";
+import { shrink } from "./shrink.js";
+import { texts } from "./texts.js";
+import { crossOff, note } from "./unsent.js";
 
 /** @import { Children } from "../common/ui.js" */
+/** @import { Draft } from "./outbox.js" */
 
-/** The longer side in pixels, and the quality from 0 to 1. The server's own values replace these. */
-export const settings = { photo_pixels: 2560, jpeg_quality: 0.85 };
+let lastTime = 0;
+/** How many calls of `addPhotos` are under way. */
+let adding = 0;
+
+export const isAdding = () => adding > 0;
 
 /** An id that sorts by time, because a report lists photos in the order of their ids. */
 export function newId() {
-  const random = crypto.getRandomValues(new Uint32Array(1))[0];
-  return `${Date.now().toString(36)}-${random.toString(36)}`;
+  lastTime = Math.max(lastTime + 1, now());
+  return `${lastTime.toString(36)}-${crypto.getRandomValues(new Uint32Array(1))[0].toString(36)}`;
 }
 
 /**
- * Encodes a photo anew. That turns it upright, drops its metadata such as the place, and makes a JPEG of any format
- * that the browser reads.
- * @param {Blob} file
- */
-async function shrink(file) {
-  const bitmap = await createImageBitmap(file, { imageOrientation: "from-image" });
-  const scale = Math.min(1, settings.photo_pixels / Math.max(bitmap.width, bitmap.height));
-  const canvas = document.createElement("canvas");
-  canvas.width = Math.max(1, Math.round(bitmap.width * scale));
-  canvas.height = Math.max(1, Math.round(bitmap.height * scale));
-  const context = canvas.getContext("2d");
-  if (!context) throw new Error("no memory for a canvas");
-  context.imageSmoothingQuality = "high";
-  context.drawImage(bitmap, 0, 0, canvas.width, canvas.height);
-  bitmap.close();
-  /** @type {Blob | null} */
-  const jpeg = await new Promise((resolve) => canvas.toBlob(resolve, "image/jpeg", settings.jpeg_quality));
-  if (!jpeg) throw new Error("no memory for a JPEG");
-  return jpeg.arrayBuffer();
-}
-
-/**
- * Adds a photo to a visit.
+ * Adds photos to a visit. They are stored as they are, because shrinking takes seconds in which the tab may be closed.
  * @param {string} visit
- * @param {Blob} file
+ * @param {File[]} files
  * @param {string} [replaces]
  * @param {string} [scene]
- * @returns {Promise<"unreadable" | "phoneFull" | undefined>} Why it was not added.
+ * @returns {Promise<string[]>} Which files were not added, and what to do about it.
  */
-export async function addPhoto(visit, file, replaces, scene) {
-  const jpeg = await shrink(file).catch(() => undefined);
-  if (!jpeg) return "unreadable";
-  const subject = newId();
-  const url = photoUrl(visit, subject);
-  // The copy comes first, because the page shows the photo as soon as it is in the outbox.
-  await remember(url, { bytes: jpeg, type: "image/jpeg" });
-  try {
-    await enqueue({ visit, kind: "photo", method: "PUT", url: url + query({ replaces, scene }), jpeg, subject, replaces, scene });
-  } catch {
-    return "phoneFull";
+export async function addPhotos(visit, files, replaces, scene) {
+  adding++;
+  const chosen = files.map((file) => ({ file, subject: newId() }));
+  for (const { file, subject } of chosen) note(subject, visit, file.name);
+  /** @type {Draft[]} */
+  const drafts = [];
+  /** @type {Map<string, string[]>} */
+  const refused = new Map();
+  for (const { file, subject } of chosen) {
+    const read = await readPhoto(file).catch(() => texts.unreadable);
+    if (typeof read === "string") {
+      refused.set(read, [...(refused.get(read) ?? []), file.name]);
+      crossOff(subject);
+    } else {
+      drafts.push({ visit, kind: "photo", method: "PUT", url: photoUrl(visit, subject) + query({ replaces, scene }), subject, replaces, scene, ...read });
+    }
   }
-  return undefined;
+  await enqueue(...drafts);
+  adding--;
+  return [...refused].map(([why, names]) => `${names.join(", ")}: ${why}`);
+}
+
+/**
+ * Copies a file, which the phone may take away later. A format that the server refuses becomes a JPEG here.
+ * @param {File} file
+ * @returns {Promise<{photo: Blob, isOriginal?: boolean} | string>} A text says why it is no use.
+ */
+async function readPhoto(file) {
+  const bytes = await file.arrayBuffer();
+  const head = String.fromCharCode(...new Uint8Array(bytes.slice(0, 12)));
+  if (/^(\xff\xd8\xff|\x89PNG|RIFF....WEBP)/s.test(head)) return { photo: new Blob([bytes]), isOriginal: true };
+  return shrink(file).then(
+    (photo) => ({ photo }),
+    () => (/^....ftyp(he|m[is]f1|avif)/s.test(head) ? texts.heic : texts.unreadable),
+  );
 }
 
 /**

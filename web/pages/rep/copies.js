@@ -1,35 +1,77 @@
 // Reads from the server, and from the copies on the phone while there is no network.
 
 import { call } from "../common/api.js";
+import { now } from "../common/clock.js";
+import { access, person } from "../common/session.js";
+import { transact } from "../common/storage.js";
 import { useLoad } from "../common/ui.js";
-import { downloadImage } from "../report/photos.js";
-import { recall, remember } from "./storage.js";
+
+/** Copies of visits are deleted after this time. Her stores stay, so that they outlast a holiday. */
+const VISITS_LAST_MS = 3 * 24 * 3600 * 1000;
 
 /**
- * Loads JSON. Until it has come, the value is the last one that came.
- * @param {string | undefined} url
+ * Keeps a copy for dead spots. The server has the original, so a full phone may refuse it.
+ * @param {string} key
+ * @param {unknown} value
+ */
+export async function remember(key, value) {
+  if (access !== "granted") return;
+  await transact("copies", "readwrite", (copies) => copies.put({ value, owner: person, at: now() }, key)).catch(() => {});
+}
+
+/**
+ * @param {string} key
+ * @param {number} [ageMaxMs]
+ * @returns {Promise<any>} `undefined` if she has no such copy.
+ */
+export async function recall(key, ageMaxMs = Infinity) {
+  const copy = await transact("copies", "readonly", (copies) => copies.get(key)).catch(() => undefined);
+  return access === "granted" && copy?.owner === person && now() - copy.at < ageMaxMs ? copy.value : undefined;
+}
+
+/** @param {string} prefix Of the keys of the copies to delete. */
+export async function forget(prefix) {
+  await transact("copies", "readwrite", (copies) => copies.delete(IDBKeyRange.bound(prefix, `${prefix}\uffff`))).catch(() => {});
+}
+
+export async function forgetOld() {
+  const old = IDBKeyRange.upperBound(now() - VISITS_LAST_MS);
+  for (const key of await transact("copies", "readonly", (copies) => copies.index("at").getAllKeys(old)).catch(() => [])) {
+    if (key !== "own stores" && key !== "stores") await forget(String(key));
+  }
+}
+
+/**
+ * Loads a value. Until it has come, the value is the last one that came. A refusal deletes that copy.
+ * @param {string | undefined} key
  * @param {unknown} [version] The value is loaded again when this changes.
+ * @param {(key: string) => Promise<unknown>} [load] By default, the key is the address of JSON.
  * @returns {{value: any, problem?: import("../common/api.js").Problem}}
  */
-export function useCopy(url, version) {
-  const copy = useLoad(async () => url && recall(url), [url]);
+export function useCopy(key, version, load = call) {
+  const copy = useLoad(async () => key && recall(key), [key]);
   const { value, problem } = useLoad(async () => {
-    if (!url) return undefined;
-    const value = await call(url);
-    remember(url, value);
+    if (!key) return undefined;
+    const value = await load(key).catch(async (problem) => {
+      if (problem.isRefusal) await forget(key).then(copy.reload);
+      throw problem;
+    });
+    remember(key, value);
     return value;
-  }, [url, version]);
+  }, [key, version]);
   return { value: value ?? (problem && !problem.isTemporary ? undefined : copy.value), problem };
 }
 
 /**
- * Loads an image once. Photos and pictures never change.
  * @param {string} url
+ * @param {Blob} image
  */
-export async function loadImage(url) {
+export async function rememberImage(url, image) {
+  await remember(url, { bytes: await image.arrayBuffer(), type: image.type });
+}
+
+/** @param {string} url */
+export async function recallImage(url) {
   const copy = await recall(url);
-  if (copy) return new Blob([copy.bytes], { type: copy.type });
-  const image = await downloadImage(url);
-  remember(url, { bytes: await image.arrayBuffer(), type: image.type });
-  return image;
+  return copy ? new Blob([copy.bytes], { type: copy.type }) : undefined;
 }

@@ -1,83 +1,105 @@
 // The rep's page: her visits, a choice of the store, and one visit from its photos to its report.
 
-import { Problem, call } from "../common/api.js";
+import { call } from "../common/api.js";
 import { language } from "../common/language.js";
 import { html, render, useEffect } from "../common/preact.js";
+import { openSession, regainAccess, useAccess } from "../common/session.js";
+import { keep, kept } from "../common/storage.js";
 import { Loading, useHash, useLoad } from "../common/ui.js";
-import { images } from "../report/photos.js";
-import { settings } from "./camera.js";
-import { loadImage } from "./copies.js";
-import { openOutbox } from "./outbox.js";
-import { forgetAll, forgetOld } from "./storage.js";
-import { StorePicker } from "./stores.js";
+import { downloadImage, forgetImages, images } from "../report/photos.js";
+import { isAdding } from "./camera.js";
+import { forgetOld, recallImage, rememberImage } from "./copies.js";
+import { changed, changes, openOutbox } from "./outbox.js";
+import { startSending } from "./sender.js";
+import { settings } from "./shrink.js";
+import { StorePicker, useStores } from "./stores.js";
 import { texts } from "./texts.js";
 import { Visit } from "./visit.js";
 import { Visits } from "./visits.js";
 
-/** @import { Session } from "../common/frame.js" */
-
-/**
- * Loads a small value, and keeps it for good. In a dead spot, returns the value that was kept.
- * @param {string} url
- */
-async function loadOrKept(url) {
-  const kept = localStorage.getItem(url);
-  try {
-    const value = await call(url, kept ? { signal: AbortSignal.timeout(2500) } : {});
-    localStorage.setItem(url, JSON.stringify(value));
-    return value;
-  } catch (error) {
-    if (kept && Problem.from(error).isTemporary) return JSON.parse(kept);
-    throw error;
-  }
-}
+/** @import { Session } from "../common/session.js" */
 
 /** Finds out who the rep is, and opens her outbox. */
 async function begin() {
-  /** @type {[Session, settings]} */
-  const [session, photoSettings] = await Promise.all([loadOrKept("/v1/session"), loadOrKept("/v1/settings")]);
-  Object.assign(settings, photoSettings);
-  const person = JSON.stringify([session.environment, session.name]);
-  try {
-    await (localStorage.getItem("person") === person ? forgetOld() : forgetAll());
-    localStorage.setItem("person", person);
-    await openOutbox(person);
-  } catch {
-    throw new Problem(400, texts.noStorage);
-  }
+  const session = await openSession(2500);
+  Object.assign(settings, kept("/v1/settings"));
+  call("/v1/settings").then((value) => keep("/v1/settings", Object.assign(settings, value)), () => {});
+  await openOutbox();
+  startSending();
+  forgetOld();
   return session;
 }
 
 function App() {
   const { value: session, problem } = useLoad(begin, []);
-  const hash = useHash();
-  const visit = hash.get("visit");
-  useEffect(() => scrollTo(0, 0), [hash.toString()]);
+  const access = useAccess();
+  useEffect(() => {
+    if (access === "granted") return changed();
+    forgetImages();
+    const timer = access === "ended" ? setInterval(regainAccess, 10_000) : undefined;
+    return () => clearInterval(timer);
+  }, [access]);
   if (problem?.status === 401) location.replace("/signin");
-  if (!session) {
-    return html`<main class="stack">
-      ${problem && html`<p class="notice warn" role="alert">${problem.isTemporary ? texts.offline : problem.message}</p>`}
-      <${Loading} label=${texts.loading} />
+  // This tab stays, because it may hold photos that the phone could not store.
+  if (access === "left") {
+    return html`<main class="stack advice">
+      <p class="notice warn" role="alert">${texts.left}</p>
+      <a class="button primary" href="/signin">${texts.goOn}</a>
     </main>`;
   }
-  if (visit) return html`<${Visit} key=${visit} id=${visit} />`;
-  return hash.has("new") ? html`<${StorePicker} rep=${session.name} />` : html`<${Visits} session=${session} />`;
+  // Another key drops all that the screens have loaded. She can still take photos.
+  if (session) return html`<${Screens} key=${access} session=${session} />`;
+  return html`<main class="stack">
+    ${problem && html`<p class="notice warn" role="alert">${problem.isTemporary ? texts.offline : problem.message}</p>`}
+    <${Loading} label=${texts.loading} />
+  </main>`;
 }
 
-/** Lets the page load without a network. Browsers allow this only with HTTPS, or on the same machine. */
+/** @param {{session: Session}} props */
+function Screens({ session }) {
+  const hash = useHash();
+  const visit = hash.get("visit");
+  const stores = useStores(session.name, hash.has("new"));
+  useEffect(() => scrollTo(0, 0), [hash.toString()]);
+  if (visit) return html`<${Visit} key=${visit} id=${visit} />`;
+  return hash.has("new") ? html`<${StorePicker} ...${stores} />` : html`<${Visits} session=${session} />`;
+}
+
+/**
+ * Looks for an image on the phone first. Photos and pictures never change.
+ * @param {string} url
+ */
+async function loadImage(url) {
+  const here = changes.find((change) => change.photo && change.url.split("?")[0] === url)?.photo ?? (await recallImage(url));
+  if (here) return here;
+  const image = await downloadImage(url);
+  rememberImage(url, image);
+  return image;
+}
+
+/** Lets the page load without a network, and fetches new releases. Browsers allow this only with HTTPS, or on the same machine. */
 async function keepPage() {
-  await navigator.serviceWorker.register("/assets/rep/sw.js", { scope: "/rep" });
-  const files = performance.getEntriesByType("resource").map((entry) => new URL(entry.name).pathname);
-  const cache = await caches.open("rep");
-  await cache.addAll([...new Set(["/rep", "/assets/common/logo.svg", ...files.filter((file) => file.startsWith("/assets/"))])]);
-  await navigator.serviceWorker.ready;
+  const { serviceWorker } = navigator;
+  const update = () =>
+    serviceWorker
+      .register("/assets/rep/sw.js", { scope: "/rep" })
+      .then((registration) => registration.update())
+      .catch((error) => console.warn("The newest page was not saved for dead spots.", error));
+  update();
+  addEventListener("online", update);
+  document.addEventListener("visibilitychange", () => document.hidden || update());
+  const { active } = await serviceWorker.ready;
   document.documentElement.dataset.kept = "";
+  // A tab stays open for weeks. It takes a new release on the list of visits, where a reload loses nothing.
+  const renew = () => active?.state === "redundant" && !location.hash && !isAdding() && !changes.some((one) => one.unsaved) && location.reload();
+  active?.addEventListener("statechange", renew);
+  addEventListener("hashchange", renew);
   // Asks the browser not to empty the outbox when the phone runs short of room.
-  await navigator.storage.persist();
+  await navigator.storage?.persist?.();
 }
 
 document.documentElement.lang = language;
 document.title = `${texts.visits} – Rebound`;
 images.load = loadImage;
 render(html`<${App} />`, document.body);
-if (isSecureContext) keepPage().catch((error) => console.warn("The page was not saved for dead spots.", error));
+if (navigator.serviceWorker) keepPage();

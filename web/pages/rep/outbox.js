@@ -1,159 +1,176 @@
-// Every change that the rep makes is first stored on the phone, and then sent until a server confirms it.
+// The changes that the rep has made and that no server has confirmed yet. `sender.js` sends them.
 //
-// The changes of a visit go in order, so Done never overtakes a photo. Each is safe to repeat, so neither a lost answer
-// nor a second tab counts anything twice.
+// A tab works with the list in its memory, and `sync` makes the database agree with it. So a database that is full, closed
+// or deleted loses nothing while the tab is open, and a tab takes over what a closed one has left.
 
-import { Problem, call } from "../common/api.js";
 import { useEffect, useState } from "../common/preact.js";
-import { transact } from "./storage.js";
+import { person } from "../common/session.js";
+import { transact } from "../common/storage.js";
+import { forget } from "./copies.js";
+import { crossOff } from "./unsent.js";
 
 /**
- * @typedef {object} Change
- * @property {number} [number] Its place in the outbox.
- * @property {string} [owner] Only the person who made a change sends it.
+ * @typedef {object} Draft
  * @property {string} visit
  * @property {"open" | "photo" | "remove" | "done" | "answer"} kind
  * @property {string} method
  * @property {string} url
  * @property {Record<string, any>} [json]
- * @property {ArrayBuffer} [jpeg]
+ * @property {Blob} [photo] The database has its bytes as `jpeg`, because Safari loses blobs.
+ * @property {boolean} [isOriginal] True until the photo is shrunk.
+ * @property {string} [upload] The address of the photo's upload.
  * @property {string} [subject] The id of the photo or the action.
  * @property {string} [replaces]
  * @property {string} [scene]
- * @property {Problem} [problem] Why its last attempt failed.
+ *
+ * @typedef {object} Status
+ * @property {number} number Its place in the outbox.
+ * @property {import("../common/api.js").Problem} [problem] Why its last attempt failed.
+ * @property {number} [progress] How much of the photo has arrived, from 0 to 1.
+ * @property {"phoneFull" | "noStorage"} [unsaved] Why it is only in this tab's memory.
+ * @property {boolean} [isEdited] True while the database has an older form.
  * @property {boolean} [isConfirmed]
+ *
+ * @typedef {Draft & Status} Change
  */
 
-/** A photo of 1 MB gets through in this time at 100 kbit/s. */
-const UPLOAD_MS = 90_000;
-const PAUSE_MS_MAX = 5000;
-/** A quota may have room again after this time. */
-const QUOTA_PAUSE_MS = 10_000;
+/** How often a tab looks for what other tabs have stored, and for what the database has lost. */
+const SYNC_MS = 3000;
 
-let owner = "";
-/** @type {Change[]} The stored changes, and those that were confirmed since the page was loaded. */
-let changes = [];
-/** @type {Set<() => void>} */
-const listeners = new Set();
-/** Ends the sender's pause. */
-let wake = () => {};
+/** @type {Change[]} In the order in which she made them, with those that were confirmed since the page was loaded. */
+export let changes = [];
+/** Fires `change` when the list or one of its changes has changed. */
+export const outbox = new EventTarget();
+/** @type {Set<number>} The numbers of confirmed and discarded changes. */
+const settled = new Set();
+/** @type {Set<number>} The numbers of other people's changes. They wait for their owners. */
+const foreign = new Set();
+const otherTabs = new BroadcastChannel("outbox");
+let lastNumber = 0;
+let lastSync = Promise.resolve();
 
-function changed() {
-  changes = [...changes];
-  for (const listener of listeners) listener();
+export function changed() {
+  changes = [...changes].sort((one, other) => one.number - other.number);
+  outbox.dispatchEvent(new Event("change"));
 }
 
-/** All changes in the order in which they were made. */
 export function useChanges() {
   const [, setSeen] = useState(changes);
   useEffect(() => {
-    const listener = () => setSeen(changes);
-    listeners.add(listener);
-    listener();
-    return () => void listeners.delete(listener);
+    const seen = () => setSeen(changes);
+    outbox.addEventListener("change", seen);
+    seen();
+    return () => outbox.removeEventListener("change", seen);
   }, []);
   return changes;
 }
 
-/**
- * Loads what this person has left in the outbox, and starts sending.
- * @param {string} person
- */
-export async function openOutbox(person) {
-  owner = person;
-  /** @type {Change[]} */
-  const stored = await transact("outbox", "readonly", (outbox) => outbox.getAll());
-  changes = stored.filter((change) => change.owner === owner);
-  addEventListener("online", () => wake());
-  document.addEventListener("visibilitychange", () => wake());
-  sendForever();
+/** Loads what this person has left in the outbox. */
+export async function openOutbox() {
+  otherTabs.onmessage = ({ data }) => markSettled(data.number, data.isConfirmed);
+  addEventListener("beforeunload", (event) => changes.some((change) => change.unsaved) && event.preventDefault());
+  const syncForever = () => void setTimeout(() => sync().then(syncForever), SYNC_MS);
+  await sync();
+  syncForever();
 }
 
 /**
- * Stores a change. Throws if the phone cannot.
+ * Adds changes. The page shows them once all are stored, or are known to be unsaved.
+ * @param {...Draft} drafts
+ */
+export function enqueue(...drafts) {
+  return sync(drafts);
+}
+
+/**
+ * Changes fields that the database must have too.
  * @param {Change} change
+ * @param {Partial<Draft>} fields
  */
-export async function enqueue(change) {
-  const number = Number(await transact("outbox", "readwrite", (outbox) => outbox.add({ ...change, owner })));
-  changes.push({ ...change, number });
+export function edit(change, fields) {
+  if (settled.has(change.number)) return;
+  Object.assign(change, fields, { isEdited: true });
   changed();
-  wake();
+  sync();
 }
 
 /**
- * Gives up changes that the server has refused.
- * @param {Change[]} refused
- */
-export async function discard(refused) {
-  for (const change of refused) await unstore(change);
-  changes = changes.filter((change) => !refused.includes(change));
-  changed();
-  wake();
-}
-
-/** @param {Change} change */
-export function retry(change) {
-  change.problem = undefined;
-  changed();
-  wake();
-}
-
-/**
- * True if the server does not take this change. The rep decides what becomes of it, and other changes go on meanwhile.
+ * Takes a change out of the outbox of every tab.
  * @param {Change} change
+ * @param {boolean} isConfirmed False: the rep gives it up.
  */
-export function isRefused({ problem }) {
-  return problem !== undefined && (problem.status === 429 || (!problem.isTemporary && problem.status !== 401));
+export function settle({ number, kind, subject }, isConfirmed) {
+  if (kind === "photo") crossOff(String(subject));
+  otherTabs.postMessage({ number, isConfirmed });
+  markSettled(number, isConfirmed);
 }
 
-/** @param {Change} change */
-function unstore(change) {
-  return transact("outbox", "readwrite", (outbox) => outbox.delete(Number(change.number)));
+/** @type {(number: number, isConfirmed: boolean) => void} */
+function markSettled(number, isConfirmed) {
+  settled.add(number);
+  const change = changes.find((one) => one.number === number);
+  if (!change) return;
+  Object.assign(change, { isConfirmed, photo: undefined, problem: undefined, unsaved: undefined });
+  changes = changes.filter((one) => one !== change || isConfirmed);
+  changed();
+  // If this fails, the next `sync` does it.
+  transact("outbox", "readwrite", (stored) => stored.delete(number)).catch(() => {});
 }
 
-/** The next change to send. A refused photo holds back Done, but no other photo. A refused visit holds back all. */
-function next() {
-  const waiting = changes.filter((change) => !change.isConfirmed);
-  const refused = waiting.filter(isRefused);
-  /** @type {(blocker: Change, change: Change) => boolean} */
-  const blocks = (blocker, change) =>
-    blocker === change ||
-    (blocker.visit === change.visit && (blocker.kind === "open" || (blocker.kind === "photo" && change.kind === "done")));
-  return waiting.find((change) => !refused.some((blocker) => blocks(blocker, change)));
+/** @param {Draft[]} [drafts] */
+function sync(drafts = []) {
+  return (lastSync = lastSync.then(async () => {
+    const stored = await adopt().catch(() => undefined);
+    // The database's own numbers begin again after it was deleted. The random part keeps two tabs apart.
+    const number = () => (lastNumber = Math.max(lastNumber, Date.now() * 1000) + 1 + Math.floor(Math.random() * 999));
+    /** @type {Change[]} */
+    const added = drafts.map((draft) => ({ ...draft, number: number() }));
+    let hasChanged = false;
+    for (const change of [...changes, ...added]) {
+      const isStored = stored?.includes(change.number);
+      if (settled.has(change.number) || (isStored && !change.isEdited && !change.unsaved)) continue;
+      const failure = stored ? await save(change) : "noStorage";
+      change.unsaved = isStored || settled.has(change.number) ? undefined : failure;
+      hasChanged = true;
+    }
+    changes.push(...added);
+    if (hasChanged) changed();
+  }));
 }
 
-async function sendForever() {
-  for (let failures = 0; ; ) {
-    const change = next();
-    const isAnswered = change !== undefined && (await send(change));
-    failures = change && !isAnswered ? failures + 1 : 0;
-    if (isAnswered) continue;
-    await new Promise((resolve) => {
-      wake = () => resolve(undefined);
-      if (change) setTimeout(wake, Math.min(250 * 2 ** failures, PAUSE_MS_MAX));
-    });
+/** Loads her stored changes that this tab lacks, deletes settled ones, and returns the numbers of all. */
+async function adopt() {
+  const numbers = (await transact("outbox", "readonly", (stored) => stored.getAllKeys())).map(Number);
+  lastNumber = Math.max(lastNumber, ...numbers);
+  for (const number of numbers) {
+    if (settled.has(number)) await transact("outbox", "readwrite", (stored) => stored.delete(number));
+    if (settled.has(number) || foreign.has(number) || changes.some((change) => change.number === number)) continue;
+    // A record that cannot be read must not hold back the others.
+    const { owner, jpeg, ...change } = (await transact("outbox", "readonly", (stored) => stored.get(number)).catch(() => {})) ?? {};
+    if (owner && owner !== person) foreign.add(number);
+    if (owner !== person || settled.has(number)) continue;
+    changes.push({ ...change, photo: jpeg && new Blob([jpeg]) });
+    changed();
   }
+  return numbers;
 }
 
 /**
- * Makes one attempt. Returns false if it must be repeated.
  * @param {Change} change
+ * @returns {Promise<Change["unsaved"]>}
  */
-async function send(change) {
-  const { method, json, jpeg } = change;
-  const upload = jpeg && { body: jpeg, headers: { "Content-Type": "image/jpeg" }, signal: AbortSignal.timeout(UPLOAD_MS) };
+async function save(change) {
+  const { number, visit, kind, method, url, json, photo, isOriginal, upload, subject, replaces, scene } = change;
+  change.isEdited = false;
   try {
-    await call(change.url, { method, json, ...upload }).catch(async (problem) => {
-      if (change.kind !== "open" || problem.status !== 409) throw problem;
-      // If she can read the visit, an earlier attempt has opened it, and it was moved to another store since.
-      await call(change.url).catch((other) => Promise.reject(other.status === 404 ? problem : other));
-    });
-    await unstore(change);
-    Object.assign(change, { isConfirmed: true, jpeg: undefined, problem: undefined });
+    const jpeg = await photo?.arrayBuffer();
+    const record = { number, owner: person, visit, kind, method, url, json, jpeg, isOriginal, upload, subject, replaces, scene };
+    if (!settled.has(number)) await transact("outbox", "readwrite", (stored) => stored.put(record));
+    return undefined;
   } catch (error) {
-    change.problem = Problem.from(error);
-    if (change.problem.status === 429) setTimeout(() => retry(change), QUOTA_PAUSE_MS);
+    if (!(error instanceof DOMException && error.name === "QuotaExceededError")) return "noStorage";
+    // The next `sync` may find room where the copies of sent photos were.
+    await forget("/v1/");
+    return "phoneFull";
   }
-  changed();
-  return change.isConfirmed || isRefused(change);
 }

@@ -1,15 +1,17 @@
 // The photos of a visit, each with its state.
 
+import { percent } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
+import { access } from "../common/session.js";
 import { Dialog, Icon } from "../common/ui.js";
 import { photoUrl, useImage } from "../report/photos.js";
 import { texts as reportTexts } from "../report/texts.js";
-import { isRefused } from "./outbox.js";
+import { isRefused } from "./sender.js";
 import { texts } from "./texts.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Change } from "./outbox.js" */
-/** @typedef {{id: string, state: string, reason?: string, scene?: string | null}} Photo */
+/** @typedef {{id: string, state: string, reason?: string, scene?: string | null, progress?: number, isOriginal?: boolean}} Photo */
 
 /**
  * The photos that count, in the order in which they were taken: those on the server and those on their way.
@@ -18,12 +20,14 @@ import { texts } from "./texts.js";
  */
 export function currentPhotos(known, changes) {
   const taken = changes.filter((change) => change.kind === "photo");
-  const isStuck = changes.some((change) => change.problem && !isRefused(change));
+  const isStuck = access !== "granted" || changes.some((change) => change.problem && !isRefused(change));
   /** @type {Photo[]} */
   const local = taken.map((change) => ({
     id: String(change.subject),
     scene: change.scene,
-    state: change.isConfirmed ? "waiting" : isRefused(change) ? "refused" : isStuck ? "saved" : "sending",
+    state: change.isConfirmed ? "waiting" : isRefused(change) ? "refused" : !isStuck ? "sending" : change.unsaved ? "unsaved" : "saved",
+    progress: change.progress,
+    isOriginal: change.isOriginal && !change.isConfirmed,
   }));
   const gone = new Set(changes.map((change) => (change.kind === "remove" ? change.subject : change.replaces)));
   const photos = [...new Map([...local, ...known].map((photo) => [photo.id, photo])).values()];
@@ -46,14 +50,14 @@ export function isSettled(photo) {
  * @param {object} props
  * @param {string} props.visit
  * @param {Photo[]} props.photos
- * @param {number} props.shrinking How many more photos are being shrunk.
+ * @param {number} props.storing How many more photos are being stored.
  * @param {(photo: string) => Children} props.retakeButton
  * @param {(photo: string) => void} [props.onRemove]
  */
-export function PhotoGrid({ visit, photos, shrinking, retakeButton, onRemove }) {
+export function PhotoGrid({ visit, photos, storing, retakeButton, onRemove }) {
   const [openId, setOpenId] = useState("");
   const open = photos.findIndex((photo) => photo.id === openId);
-  if (!photos.length && !shrinking) {
+  if (!photos.length && !storing) {
     return html`<div class="empty stack advice"><${Icon} name="camera" /><h2>${texts.firstPhoto}</h2><p>${texts.advice}</p></div>`;
   }
   return html`<div class="stack sent-back" aria-live="polite">
@@ -71,7 +75,7 @@ export function PhotoGrid({ visit, photos, shrinking, retakeButton, onRemove }) 
         (photo, index) =>
           html`<li key=${photo.id} data-state=${photo.state}>
             <button onClick=${() => setOpenId(photo.id)}>
-              <${Picture} url=${photoUrl(visit, photo.id)} />
+              ${!photo.isOriginal && html`<${Picture} url=${photoUrl(visit, photo.id)} />`}
               <span class="for-readers">${texts.photo(index + 1)}</span>
               <span class="count" aria-hidden="true">${index + 1}</span>
               ${photo.scene && html`<span class="scene">${reportTexts.scene[photo.scene]}</span>`}
@@ -79,7 +83,7 @@ export function PhotoGrid({ visit, photos, shrinking, retakeButton, onRemove }) 
             </button>
           </li>`,
       )}
-      ${Array.from({ length: shrinking }, () => html`<li class="skeleton" />`)}
+      ${Array.from({ length: storing }, () => html`<li class="skeleton" />`)}
     </ul>
     ${open >= 0 &&
     html`<${Dialog} title=${texts.photo(open + 1)} closeLabel=${texts.close} isWide onClose=${() => setOpenId("")}>
@@ -110,6 +114,7 @@ function Picture({ url }) {
 
 /** @param {{photo: Photo}} props */
 function StateBadge({ photo }) {
-  const [tone, icon] = isBad(photo) || photo.state === "refused" ? ["bad", "alert"] : isSettled(photo) ? ["good", "check"] : ["info", "clock"];
-  return html`<span class="badge ${tone}"><${Icon} name=${icon} />${texts.photoState[photo.state] ?? photo.state}</span>`;
+  const [tone, icon] = isBad(photo) || ["refused", "unsaved"].includes(photo.state) ? ["bad", "alert"] : isSettled(photo) ? ["good", "check"] : ["info", "clock"];
+  const progress = photo.state === "sending" && photo.progress ? ` ${percent(photo.progress)}` : "";
+  return html`<span class="badge ${tone}"><${Icon} name=${icon} />${texts.photoState[photo.state] ?? photo.state}${progress}</span>`;
 }

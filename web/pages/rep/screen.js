@@ -1,9 +1,15 @@
 // The frame of each screen: a title on top, what the outbox has to say, and buttons under the thumb.
 
+import { path } from "../common/api.js";
+import { whomToAsk } from "../common/inviter.js";
+import { dayAndTime } from "../common/language.js";
 import { html } from "../common/preact.js";
+import { access } from "../common/session.js";
 import { Icon } from "../common/ui.js";
-import { discard, isRefused, retry, useChanges } from "./outbox.js";
+import { changed, settle, useChanges } from "./outbox.js";
+import { isRefused, retry } from "./sender.js";
 import { texts } from "./texts.js";
+import { crossOff, lostPhotos } from "./unsent.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Problem } from "../common/api.js" */
@@ -21,11 +27,9 @@ import { texts } from "./texts.js";
 export function Screen({ title, subtitle, isFirst, problem, options, buttons, children }) {
   const waiting = useChanges().filter((change) => !change.isConfirmed);
   const refused = waiting.find(isRefused);
-  const trouble = waiting.find((change) => change.problem && !isRefused(change))?.problem ?? problem;
-  const photos = waiting.filter((change) => change.kind === "photo").length;
   const giveUp = () => {
     const lost = waiting.filter((change) => (refused?.kind === "open" ? change.visit === refused.visit : change === refused));
-    if (confirm(texts.reallyDiscard)) discard(lost);
+    if (confirm(texts.reallyDiscard)) for (const change of lost) settle(change, false);
   };
   return html`<header class="top">
       ${isFirst
@@ -33,7 +37,7 @@ export function Screen({ title, subtitle, isFirst, problem, options, buttons, ch
         : html`<a class="button" href="#" aria-label=${texts.visits}><${Icon} name="back" /></a>`}
       <div><h1><bdi>${title}</bdi></h1><small>${subtitle}</small></div>
     </header>
-    <main class="stack">${children}</main>
+    <main class="stack"><${Losses} />${children}</main>
     <footer class="bottom">
       <div class="stack" role="status">
         ${refused &&
@@ -43,18 +47,58 @@ export function Screen({ title, subtitle, isFirst, problem, options, buttons, ch
             <button onClick=${() => retry(refused)}>${texts.retry}</button><button onClick=${giveUp}>${texts.discard}</button>
           </div>
         </div>`}
-        ${trouble && html`<${Trouble} problem=${trouble} photos=${photos} />`}
+        <${Sending} problem=${problem} />
       </div>
       ${options}
       <div class="choices">${buttons}</div>
     </footer>`;
 }
 
-/** @param {{problem: Problem, photos: number}} props */
-function Trouble({ problem, photos }) {
-  const isNetwork = problem.isTemporary;
-  const headline = isNetwork ? texts.offline : problem.status === 401 ? texts.signedOut : texts.notNow;
-  return html`<p class="notice warn">
-    ${headline} ${photos > 0 && texts.photosWait(photos)} ${!isNetwork && html`<small lang="en">${problem.message}</small>`}
-  </p>`;
+/**
+ * Says how far the outbox is, or why it is stuck.
+ * @param {{problem?: Problem}} props
+ */
+function Sending({ problem }) {
+  const waiting = useChanges().filter((change) => !change.isConfirmed);
+  const photos = waiting.filter((change) => change.kind === "photo");
+  const unsaved = waiting.find((change) => change.unsaved)?.unsaved;
+  const current = waiting.find((change) => !isRefused(change));
+  // A slow upload starves the other calls, so its progress counts for more than their failure.
+  const trouble = current?.problem ?? (current?.progress ? undefined : problem);
+  const headline = access === "granted" ? trouble && cause(trouble) : `${texts.signedOut} ${whomToAsk()}`;
+  return html`${unsaved && html`<p class="notice bad">${texts[unsaved]} ${texts.keepOpen}</p>`}
+    ${headline
+      ? html`<p class="notice warn">
+          ${headline} ${photos.length > 0 && !unsaved && texts.photosWait(photos.length)}
+          ${trouble?.isRefusal && html`<small lang="en">${trouble.message}</small>`}
+        </p>`
+      : current?.photo &&
+        html`<p class="notice info sending">${texts.sending(photos.length)}
+          <progress aria-hidden="true" value=${current.progress ?? 0} />
+        </p>`}`;
+}
+
+/** @param {Problem} problem */
+function cause({ status, field }) {
+  if (status === 0 || status === 408) return field === "network" ? texts.intercepted : texts.offline;
+  return status >= 500 ? texts.busy : texts.notNow;
+}
+
+/** Names the photos that she must take or choose again, until she has seen that. */
+function Losses() {
+  const lost = lostPhotos(useChanges());
+  const seen = () => {
+    for (const { id } of lost) crossOff(id);
+    changed();
+  };
+  return (
+    lost.length > 0 &&
+    html`<div class="notice bad stack" role="alert">
+      <p>${texts.lost(lost.length)}</p>
+      <ul class="stack">
+        ${lost.map(({ id, visit, name, at }) => html`<li key=${id}><a href=${path`#visit=${visit}`}><bdi>${name}</bdi>, ${dayAndTime(new Date(at).toISOString())}</a></li>`)}
+      </ul>
+      <button onClick=${seen}>${texts.understood}</button>
+    </div>`
+  );
 }

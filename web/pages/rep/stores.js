@@ -1,10 +1,13 @@
-// The choice of the store, which opens a visit. Without a network, the rep's own and recent stores and a typed number work.
+// The choice of the store, which opens a visit. Her stores are on the phone, so the search works without a network.
 
-import { path, query } from "../common/api.js";
+import { call, callAll, path, query } from "../common/api.js";
+import { now } from "../common/clock.js";
 import { html, useState } from "../common/preact.js";
-import { Icon, Loading, useSettled } from "../common/ui.js";
+import { access, person } from "../common/session.js";
+import { keep, kept } from "../common/storage.js";
+import { Dialog, Icon, Loading, useLoad, useSettled } from "../common/ui.js";
 import { newId } from "./camera.js";
-import { useCopy } from "./copies.js";
+import { recall, remember, useCopy } from "./copies.js";
 import { enqueue } from "./outbox.js";
 import { Screen } from "./screen.js";
 import { texts } from "./texts.js";
@@ -13,11 +16,38 @@ import { texts } from "./texts.js";
 
 const RECENT_MAX = 300;
 const SHOWN_MAX = 50;
-const OWN_MAX = 1000;
+/** The phone keeps all her own stores, and this many of the catalogue: about 1 MB. */
+const KEPT_MAX = 5000;
+/** A catalogue of more than one page is fetched again after this time. */
+const KEPT_FRESH_MS = 12 * 3600 * 1000;
+const PAGE_ROWS = 1000;
+
+/**
+ * The stores on the phone. They are fetched when the page loads, since the first search may be in a dead spot.
+ * @param {string} rep
+ * @param {unknown} version Her own stores are fetched again when this changes.
+ * @returns {{hers: Store[], catalogue: Store[]}}
+ */
+export function useStores(rep, version) {
+  const hers = useCopy("own stores", version, () => callAll(`/v1/stores${query({ rep, limit: PAGE_ROWS })}`, "stores"));
+  const fetched = useLoad(async () => {
+    if ((await recall("stores", KEPT_FRESH_MS))?.length > PAGE_ROWS) return undefined;
+    const stores = await callAll(`/v1/stores?limit=${PAGE_ROWS}`, "stores", KEPT_MAX);
+    remember("stores", stores);
+    return stores;
+  }, []);
+  const copy = useLoad(() => recall("stores"), []);
+  return { hers: hers.value ?? [], catalogue: fetched.value ?? copy.value ?? [] };
+}
+
+/** @param {string} text Returned without case and accents. */
+function folded(text) {
+  return text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
+}
 
 /** @returns {Store[]} The stores that she has visited, the latest first. */
 function recent() {
-  return JSON.parse(localStorage.getItem(`stores ${localStorage.getItem("person")}`) ?? "[]");
+  return kept(`stores ${person}`) ?? [];
 }
 
 /** @param {string} number */
@@ -27,8 +57,8 @@ export function storeName(number) {
 
 /** The date where the phone is, such as 2026-12-28. */
 export function localDay(daysAhead = 0) {
-  const now = new Date();
-  return new Date(Date.UTC(now.getFullYear(), now.getMonth(), now.getDate() + daysAhead)).toISOString().slice(0, 10);
+  const today = new Date(now());
+  return new Date(Date.UTC(today.getFullYear(), today.getMonth(), today.getDate() + daysAhead)).toISOString().slice(0, 10);
 }
 
 /** @param {Store} chosen */
@@ -37,40 +67,41 @@ async function openVisit(chosen) {
   const json = { store: chosen.store, date: localDay() };
   await enqueue({ visit, kind: "open", method: "PUT", url: path`/v1/visits/${visit}`, json });
   const stores = [chosen, ...recent().filter(({ store }) => store !== chosen.store)];
-  localStorage.setItem(`stores ${localStorage.getItem("person")}`, JSON.stringify(stores.slice(0, RECENT_MAX)));
+  // A number that she typed must not look like a known store next time.
+  if (access === "granted" && "name" in chosen) keep(`stores ${person}`, stores.slice(0, RECENT_MAX));
   location.replace(path`#visit=${visit}`);
 }
 
-/** @param {{rep: string}} props */
-export function StorePicker({ rep }) {
+/** @param {{hers: Store[], catalogue: Store[]}} props */
+export function StorePicker({ hers, catalogue }) {
   const [typed, setTyped] = useState("");
   const [isOpening, setOpening] = useState(false);
+  const [isAsking, setAsking] = useState(false);
   const search = useSettled(typed.trim());
-  const { value, problem } = useCopy(`/v1/stores${query({ search, limit: SHOWN_MAX })}`);
-  const { value: hers } = useCopy(`/v1/stores${query({ rep, limit: OWN_MAX })}`);
+  const { value: answer, problem } = useLoad(async () => ({ search, ...(await call(`/v1/stores${query({ search, limit: SHOWN_MAX })}`)) }), [search]);
+  const value = answer?.search === search ? answer : undefined;
+  const words = folded(search).split(/\s+/);
   /** @param {Store} store */
   const matches = ({ store, name, chain, address, city }) => {
-    const text = [store, name, chain, address, city].join(" ").toLowerCase();
-    return search.toLowerCase().split(/\s+/).every((word) => text.includes(word));
+    const text = folded([store, name, chain, address, city].join(" "));
+    return words.every((word) => text.includes(word));
   };
+  const own = hers.filter(matches);
+  // A whole number finds its store, however many others contain it.
+  const exact = catalogue.filter(({ store }) => folded(store) === folded(search));
   /** @type {Store[]} */
-  const own = (hers?.stores ?? []).filter(matches);
-  /** @type {Store[]} */
-  const found = (value?.stores ?? []).filter((/** @type {Store} */ store) => !problem || matches(store));
-  const stores = [...new Map([...own, ...recent().filter(matches), ...found, ...own].map((store) => [store.store, store])).values()];
+  const found = value?.stores.length ? value.stores : catalogue.filter(matches);
+  const stores = [...new Map([...own, ...exact, ...recent().filter(matches), ...found, ...own].map((store) => [store.store, store])).values()];
   const others = stores.slice(own.length, own.length + SHOWN_MAX);
 
   const choose = (/** @type {Store} */ store) => {
     setOpening(true);
-    openVisit(store).catch(() => {
-      setOpening(false);
-      alert(texts.phoneFull);
-    });
+    openVisit(store);
   };
-  /** @type {(store: Store, name?: string) => unknown} */
-  const row = (store, name = store.name || store.store) =>
+  /** @type {(store: Store, name?: string, onClick?: () => void) => unknown} */
+  const row = (store, name = store.name || store.store, onClick = () => choose(store)) =>
     html`<li key=${store.store}>
-      <button class="card row spread" disabled=${isOpening} onClick=${() => choose(store)}>
+      <button class="card row spread" disabled=${isOpening} onClick=${onClick}>
         <span class="name">
           <b><bdi>${name}</bdi></b><small><bdi>${[store.store, store.chain].filter(Boolean).join(" · ")}</bdi></small>
           <small><bdi>${[store.address, store.city].filter(Boolean).join(", ")}</bdi></small>
@@ -88,9 +119,18 @@ export function StorePicker({ rep }) {
       ${others.length > 0 && html`<h2>${texts.otherStores}</h2>`}`}
     <ul class="stack stores">
       ${others.map((store) => row(store))}
-      ${search && !stores.length && (value || problem) && row({ store: search }, texts.useNumber)}
+      ${search && !stores.length && (value || problem) && row({ store: search }, texts.notListed, () => setAsking(true))}
     </ul>
-    ${!value && !problem && html`<${Loading} label=${texts.loading} />`}
+    ${(value?.next || stores.length > own.length + SHOWN_MAX) && html`<p class="quiet">${texts.moreStores}</p>`}
+    ${isAsking &&
+    html`<${Dialog} title=${texts.notListed} closeLabel=${texts.close} onClose=${() => setAsking(false)}>
+      <p>${(value ? texts.notInCatalogue : texts.notOnPhone)(search)} ${texts.onlyIfNumber}</p>
+      <div class="choices">
+        <button disabled=${isOpening} onClick=${() => choose({ store: search })}>${texts.useNumber}</button>
+        <button class="primary" onClick=${() => setAsking(false)}>${texts.searchAgain}</button>
+      </div>
+    <//>`}
+    ${!stores.length && !value && !problem && html`<${Loading} label=${texts.loading} />`}
     ${!search && !stores.length && (value || problem) && html`<p class="empty">${texts.typeNumber}</p>`}
   <//>`;
 }

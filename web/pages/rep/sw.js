@@ -1,26 +1,48 @@
-// A service worker that serves the page's own files from the phone while the network does not answer.
+// A service worker that serves the page from the phone. It takes over only when it has all files of its release, so a
+// release arrives whole or not at all.
 
-/** After this time without an answer, the saved file is served. */
-const PATIENCE_MS = 2000;
+/** The server puts its release into this path. So this file changes with each release, and the browser installs it. */
+const PAGE = "/assets/rep/index.html";
+/** How the page and its modules name other files. */
+const REFERENCE = /(?:from ?|import ?|src=|href=)"(\.{0,2}\/[^"]+\.(?:js|css|svg))"/g;
 
-/** When the network last failed. The page's other files then need not wait for it too. */
-let failedAt = 0;
-
-/** @param {Request} request */
-async function networkOrSaved(request) {
-  const saved = await caches.match(new URL(request.url).pathname, { ignoreVary: true });
-  if (!saved) return fetch(request);
-  if (request.mode !== "navigate" && Date.now() - failedAt < 10_000) return saved;
-  const patience = new Promise((resolve) => setTimeout(resolve, PATIENCE_MS));
-  const response = await Promise.race([fetch(request).catch(() => undefined), patience]);
-  failedAt = response?.ok ? 0 : Date.now();
-  return response?.ok ? response : saved;
+/** Saves the page and all that it names. */
+async function install() {
+  const cache = await caches.open(PAGE);
+  const seen = new Set();
+  /** @param {URL} url */
+  async function save(url) {
+    if (seen.has(url.href)) return;
+    seen.add(url.href);
+    const response = await fetch(url);
+    // A shop's wireless network may answer with a page of its own.
+    if (!response.ok || !response.headers.has("service-worker-allowed")) throw new Error(`${url} did not arrive`);
+    const text = await response.text();
+    await cache.put(url, new Response(text, { headers: response.headers }));
+    await Promise.all([...text.matchAll(REFERENCE)].map(([, name]) => save(new URL(name, url))));
+  }
+  await save(new URL(PAGE, location.href));
+  await worker.skipWaiting();
 }
 
-// The type checker knows the events of pages only.
-const worker = /** @type {any} */ (self);
-worker.addEventListener("install", () => worker.skipWaiting());
-worker.addEventListener("fetch", (/** @type {{request: Request, respondWith: (response: Promise<Response>) => void}} */ event) => {
+async function activate() {
+  for (const name of await caches.keys()) if (name !== PAGE) await caches.delete(name);
+  await worker.clients.claim();
+}
+
+/**
+ * @param {string} file
+ * @param {Request} request
+ */
+async function savedOrNetwork(file, request) {
+  const saved = await caches.match(file, { cacheName: PAGE, ignoreVary: true }).catch(() => undefined);
+  return saved ?? fetch(request);
+}
+
+const worker = /** @type {ServiceWorkerGlobalScope} */ (/** @type {unknown} */ (self));
+worker.addEventListener("install", (event) => event.waitUntil(install()));
+worker.addEventListener("activate", (event) => event.waitUntil(activate()));
+worker.addEventListener("fetch", (event) => {
   const { pathname } = new URL(event.request.url);
-  if (pathname === "/rep" || pathname.startsWith("/assets/")) event.respondWith(networkOrSaved(event.request));
+  if (/^\/(rep$|assets\/)/.test(pathname)) event.respondWith(savedOrNetwork(pathname === "/rep" ? PAGE : pathname, event.request));
 });

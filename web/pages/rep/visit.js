@@ -1,22 +1,23 @@
 // One visit: its photos until the rep presses Done, and then its report.
 
-import { call, path, watch } from "../common/api.js";
+import { call, path } from "../common/api.js";
+import { watch } from "../common/events.js";
 import { dayAndTime, language, longDate } from "../common/language.js";
 import { html, useEffect, useRef, useState } from "../common/preact.js";
 import { Dialog, Icon, Loading, QrLink, useLoad } from "../common/ui.js";
 import { photoUrl } from "../report/photos.js";
 import { ReportView } from "../report/report.js";
-import { CameraButton, addPhoto } from "./camera.js";
-import { useCopy } from "./copies.js";
-import { enqueue, isRefused, useChanges } from "./outbox.js";
+import { CameraButton, addPhotos } from "./camera.js";
+import { forget, recall, remember, useCopy } from "./copies.js";
+import { enqueue, settle, useChanges } from "./outbox.js";
 import { PhotoGrid, ScenePicker, currentPhotos, isBad, isSettled } from "./photos.js";
 import { Screen } from "./screen.js";
-import { recall, remember } from "./storage.js";
+import { isRefused } from "./sender.js";
 import { storeName } from "./stores.js";
 import { texts } from "./texts.js";
 
 /** @import { Problem } from "../common/api.js" */
-/** @import { Change } from "./outbox.js" */
+/** @import { Change, Draft } from "./outbox.js" */
 /** @import { Photo } from "./photos.js" */
 /** @import { Report } from "../report/types.js" */
 /** @typedef {{visit: {store: string, store_name?: string, date: string, state: string, unknown_store: boolean, held_until?: string}, photos: Photo[], version: string}} State */
@@ -28,7 +29,7 @@ import { texts } from "./texts.js";
  */
 function useVisit(id, exists) {
   const url = path`/v1/visits/${id}/events?language=${language}`;
-  const [live, setLive] = useState(/** @type {{state?: State, problem?: Problem}} */ ({}));
+  const [live, setLive] = useState(/** @type {{state?: State, problem?: Problem, isGone?: boolean}} */ ({}));
   const copy = useLoad(() => /** @type {Promise<State | undefined>} */ (recall(url)), []);
   useEffect(() => {
     if (!exists) return undefined;
@@ -37,11 +38,17 @@ function useVisit(id, exists) {
         setLive({ state });
         remember(url, state);
       },
-      onProblem: (problem) => setLive(({ state }) => ({ state, problem })),
+      onProblem(problem) {
+        // The visit is deleted, or not hers any more. Its report and photos leave the phone too.
+        if (problem.isRefusal) forget(path`/v1/visits/${id}/`);
+        setLive((live) => (problem.isRefusal ? { problem, isGone: true } : { ...live, problem }));
+      },
+      stateUrl: path`/v1/visits/${id}/state?language=${language}`,
+      pollMs: 2000,
       silenceMs: 25_000,
     });
   }, [exists]);
-  return { state: live.state ?? copy.value, problem: live.problem };
+  return { state: live.isGone ? undefined : (live.state ?? copy.value), problem: live.problem };
 }
 
 /** @param {{id: string}} props */
@@ -49,12 +56,11 @@ export function Visit({ id }) {
   const changes = useChanges().filter((change) => change.visit === id);
   const opening = changes.find((change) => change.kind === "open");
   const { state, problem } = useVisit(id, opening?.isConfirmed ?? !opening);
-  const [shrinking, setShrinking] = useState(0);
-  const [failure, setFailure] = useState("");
+  const [storing, setStoring] = useState(0);
+  const [failures, setFailures] = useState(/** @type {string[]} */ ([]));
   const [dialog, setDialog] = useState("");
   const [chosenScene, setScene] = useState(/** @type {string | undefined} */ (undefined));
   const [overruled, setOverruled] = useState(/** @type {Change[]} */ ([]));
-  const lastPhoto = useRef(Promise.resolve());
 
   const isDone = changes.some((change) => change.kind === "done") || ["working", "complete"].includes(state?.visit.state ?? "");
   const isReady = isDone && state?.visit.state === "complete";
@@ -63,28 +69,35 @@ export function Visit({ id }) {
   if (isReady) version.current = state.version;
   const loaded = useCopy(version.current && path`/v1/visits/${id}/report?language=${language}`, version.current);
   /** @type {Report | undefined} */
-  const report = loaded.value || undefined;
+  const report = (state && loaded.value) || undefined;
+  // The progress, and then the first question, stand at the top.
+  useEffect(() => scrollTo(0, 0), [isDone, !report]);
   const photos = currentPhotos(state?.photos ?? [], changes);
   const unsettled = photos.filter((photo) => !isSettled(photo));
   // A phone may load the page again while its camera is open.
   const scene = chosenScene ?? photos.at(-1)?.scene ?? "";
 
-  /** @type {(change: Omit<Change, "visit">) => void} */
-  const save = (change) => void enqueue({ visit: id, ...change }).catch(() => setFailure(texts.phoneFull));
-  /** @type {(files: File[], replaces?: string) => void} */
-  const add = (files, replaces) => {
-    setFailure("");
-    setShrinking((count) => count + files.length);
-    // One at a time: a decoded photo takes 50 MB or more.
-    for (const file of files) {
-      lastPhoto.current = lastPhoto.current.then(async () => {
-        const why = await addPhoto(id, file, replaces, replaces ? undefined : scene);
-        if (why) setFailure(texts[why]);
-        setShrinking((count) => count - 1);
-      });
-    }
+  /** @type {(draft: Omit<Draft, "visit">) => void} */
+  const save = (draft) => void enqueue({ visit: id, ...draft });
+  /** @type {(photo?: string) => Change | undefined} The server lacks such a photo, so it can neither replace nor delete it. */
+  const refusedPhoto = (photo) => changes.find((change) => change.kind === "photo" && change.subject === photo && isRefused(change));
+  /** @type {(files: File[], replaces?: string) => Promise<void>} */
+  const add = async (files, replaces) => {
+    setFailures([]);
+    setStoring((count) => count + files.length);
+    const refused = refusedPhoto(replaces);
+    const about = refused ?? { replaces, scene: replaces ? undefined : scene };
+    const failed = await addPhotos(id, files, about.replaces, about.scene);
+    if (refused && files.length > failed.length) settle(refused, false);
+    setFailures((earlier) => [...earlier, ...failed]);
+    setStoring((count) => count - files.length);
+    if (failed.length > 0) scrollTo(0, 0);
   };
-  const remove = (/** @type {string} */ subject) => save({ kind: "remove", method: "DELETE", url: photoUrl(id, subject), subject });
+  const remove = (/** @type {string} */ subject) => {
+    const refused = refusedPhoto(subject);
+    if (refused) settle(refused, false);
+    else save({ kind: "remove", method: "DELETE", url: photoUrl(id, subject), subject });
+  };
   const finish = () => {
     setDialog("");
     save({ kind: "done", method: "POST", url: path`/v1/visits/${id}/done` });
@@ -108,13 +121,13 @@ export function Visit({ id }) {
         <button disabled=${!report} onClick=${() => setDialog("share")}><${Icon} name="share" />${texts.share}</button>`
     : html`<${CameraButton} class="square" isGallery label=${texts.fromGallery} onFiles=${add}><${Icon} name="pictures" /><//>
         <${CameraButton} class="primary" onFiles=${add}><${Icon} name="camera" />${texts.takePhoto}<//>
-        <button disabled=${!photos.length || shrinking > 0} onClick=${photos.some(isBad) ? () => setDialog("bad") : finish}>
+        <button disabled=${!photos.length || storing > 0} onClick=${photos.some(isBad) ? () => setDialog("bad") : finish}>
           <${Icon} name="check" />${texts.done}
         </button>`;
   const { store, date } = state?.visit ?? opening?.json ?? {};
   return html`<${Screen} title=${report?.store.name || state?.visit.store_name || (store ? storeName(store) : texts.visit)} subtitle=${date && longDate(date)}
     problem=${problem ?? loaded.problem} options=${html`<${ScenePicker} scene=${scene} onChoose=${setScene} />`} buttons=${buttons}>
-    ${failure && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${failures.map((failure) => html`<p class="notice bad" role="alert">${failure}</p>`)}
     ${!report && state?.visit.unknown_store && html`<p class="notice warn">${texts.unknownStore}</p>`}
     ${!isDone && state?.visit.state === "partial" && html`<p class="notice warn">${texts.leftOpen}</p>`}
     ${state?.visit.held_until && html`<p class="notice info">${texts.asleep(dayAndTime(state.visit.held_until))}</p>`}
@@ -123,7 +136,7 @@ export function Visit({ id }) {
     ${report
       ? html`<${ReportView} report=${report} verdicts=${verdicts} onAnswer=${answer} onCorrected=${corrected} retakeButton=${retakeButton} />`
       : state || opening || photos.length
-        ? html`<${PhotoGrid} visit=${id} photos=${photos} shrinking=${shrinking} retakeButton=${retakeButton} onRemove=${isDone ? undefined : remove} />`
+        ? html`<${PhotoGrid} visit=${id} photos=${photos} storing=${storing} retakeButton=${retakeButton} onRemove=${isDone ? undefined : remove} />`
         : !problem && html`<${Loading} label=${texts.loading} height="12rem" />`}
     ${dialog === "share" && html`<${Share} visit=${id} onClose=${() => setDialog("")} />`}
     ${dialog === "bad" &&

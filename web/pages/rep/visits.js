@@ -1,18 +1,18 @@
 // The first screen: the rep's visits of the last two weeks.
 
-import { call, path, query } from "../common/api.js";
+import { callAll, path, query } from "../common/api.js";
 import { longDate, percent, switchLanguage } from "../common/language.js";
 import { html } from "../common/preact.js";
+import { signOut } from "../common/session.js";
 import { Icon, Loading } from "../common/ui.js";
 import { stockText, toneOf } from "../report/checks.js";
 import { useCopy } from "./copies.js";
 import { useChanges } from "./outbox.js";
 import { Screen } from "./screen.js";
-import { forgetAll } from "./storage.js";
 import { localDay, storeName } from "./stores.js";
 import { texts } from "./texts.js";
 
-/** @import { Session } from "../common/frame.js" */
+/** @import { Session } from "../common/session.js" */
 /** @import { Findings } from "../report/types.js" */
 /** @typedef {{id: string, store: string, store_name?: string, date: string, state: string, findings?: Findings | null}} Visit */
 
@@ -21,10 +21,10 @@ export function Visits({ session }) {
   const changes = useChanges();
   const waiting = changes.filter((change) => !change.isConfirmed);
   const url = `/v1/visits${query({ rep: session.name, from: localDay(-14), newest_first: "true", limit: 500 })}`;
-  const { value, problem } = useCopy(url, waiting.length === 0);
+  const { value, problem } = useCopy("visits", waiting.length === 0, () => callAll(url, "visits"));
   const opened = changes.filter((change) => change.kind === "open");
   /** @type {Visit[]} */
-  const all = [...opened.map(({ visit, json }) => ({ id: visit, state: "open", ...json })), ...(value?.visits ?? [])];
+  const all = [...opened.map(({ visit, json }) => ({ id: visit, state: "open", ...json })), ...(value ?? [])];
   const visits = [...new Map(all.map((visit) => [visit.id, visit])).values()];
   visits.sort((one, other) => other.date.localeCompare(one.date) || other.id.localeCompare(one.id));
 
@@ -43,20 +43,14 @@ export function Visits({ session }) {
       </a>
     </li>`;
   };
-  const signOut = async () => {
-    if (!confirm(texts.reallySignOut)) return;
-    await call("/v1/session", { method: "DELETE" });
-    localStorage.clear();
-    await forgetAll();
-    location.replace("/signin");
-  };
+  const leave = () => confirm(`${texts.reallySignOut} ${waiting.length > 0 ? texts.waitsForYou : ""}`) && signOut(session);
   const buttons = html`<a class="button primary" href="#new"><${Icon} name="camera" />${texts.newVisit}</a>`;
   return html`<${Screen} isFirst title=${texts.visits} subtitle=${session.name} problem=${problem} buttons=${buttons}>
     ${visits.length > 0 && html`<ul class="stack">${visits.map(row)}</ul>`}
     ${value ? !visits.length && html`<p class="empty">${texts.noVisits}</p>` : !problem && html`<${Loading} label=${texts.loading} />`}
     <div class="row spread">
       <button class="plain" lang=${texts.otherLanguage.code} onClick=${switchLanguage}>${texts.otherLanguage.name}</button>
-      <button class="plain" disabled=${waiting.length > 0} onClick=${() => signOut().catch(() => alert(texts.offline))}>${texts.signOut}</button>
+      <button class="plain" disabled=${waiting.some((change) => change.unsaved)} onClick=${leave}>${texts.signOut}</button>
     </div>
   <//>`;
 }

@@ -9,7 +9,7 @@ import { texts } from "./texts.js";
 
 /** @param {string} url */
 export async function downloadImage(url) {
-  return (await request(url, { signal: AbortSignal.timeout(120_000) })).blob();
+  return (await request(url)).blob();
 }
 
 /** Where images come from. The rep's page looks on the phone first. */
@@ -17,6 +17,12 @@ export const images = { load: downloadImage };
 
 /** @type {Map<string, Promise<string>>} */
 const loaded = new Map();
+
+/** Drops the images that this tab has loaded. */
+export function forgetImages() {
+  for (const image of loaded.values()) image.then(URL.revokeObjectURL, () => {});
+  loaded.clear();
+}
 
 /**
  * An address under which the browser shows an image of the API. `<img>` alone could not send a shared link's token.

@@ -1,0 +1,127 @@
+// For whom this tab acts, and what happens when her access ends.
+//
+// All tabs share the cookie and the storage. A tab keeps the person for whom it was loaded, and names her in each request.
+// `localStorage` says who is signed in now, so every tab learns of a change at once, also without a network.
+
+import { Problem, actFor, call } from "./api.js";
+import { useEffect, useState } from "./preact.js";
+import { keep, kept, transact } from "./storage.js";
+
+/** @typedef {{name: string, role: string, environment: string, visit: string | null}} Session */
+/** @typedef {"granted" | "ended" | "left"} Access `ended`: the server refuses her. `left`: somebody else may hold the phone. */
+
+const SESSION = "/v1/session";
+/** Holds a session from her signing out until the next signing in. Only a server can clear her cookie. */
+const SIGNED_OUT = "signed out";
+/** The keys that outlive a session. They hold nothing that a server told about a tenant. */
+const LASTING = /^(language|inviter|clock|signed out|\/v1\/settings|unsent .*)$/;
+
+/** This tab's person, as the outbox and the copies name their owner. */
+export let person = "";
+/** @type {Access} */
+export let access = "granted";
+const changes = new EventTarget();
+
+/** @param {Session | null} session */
+function personOf(session) {
+  return session ? JSON.stringify([session.environment, session.name]) : "";
+}
+
+/** @param {Access} now */
+function setAccess(now) {
+  access = now;
+  changes.dispatchEvent(new Event("change"));
+}
+
+export function useAccess() {
+  const [, setSeen] = useState(access);
+  useEffect(() => {
+    const seen = () => setSeen(access);
+    changes.addEventListener("change", seen);
+    seen();
+    return () => changes.removeEventListener("change", seen);
+  }, []);
+  return access;
+}
+
+/** Deletes all that sessions have left in this browser. Unsent changes wait for their owners. */
+async function erase() {
+  for (const key of Object.keys(localStorage)) if (!LASTING.test(key)) localStorage.removeItem(key);
+  // Copies that stay are never shown to anybody else.
+  await transact("copies", "readwrite", (copies) => copies.clear()).catch(() => {});
+}
+
+/**
+ * Records that a server has just accepted this session.
+ * @param {Session} session
+ */
+export function signedIn(session) {
+  localStorage.removeItem(SIGNED_OUT);
+  const erased = personOf(kept(SESSION)) !== personOf(session) && erase();
+  keep(SESSION, session);
+  return erased;
+}
+
+/**
+ * Asks the server who is signed in. First it finishes a signing out, if that found no network.
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Session>}
+ */
+export async function askSession(signal) {
+  try {
+    if (kept(SIGNED_OUT)) await call(SESSION, { method: "DELETE", person: kept(SIGNED_OUT), signal });
+    const session = await call(SESSION, { signal });
+    if (personOf(kept(SIGNED_OUT)) === personOf(session)) throw new Problem(401, "You have signed out.");
+    signedIn(session);
+    return session;
+  } catch (error) {
+    // A tab that has a person erases in `refused`, and only what is hers.
+    if (!person && Problem.from(error).status === 401) await erase();
+    throw error;
+  }
+}
+
+/**
+ * Finds this tab's person. Call it once.
+ * @param {number} [patienceMs] After this time, or in a dead spot, take the person who was signed in last.
+ */
+export async function openSession(patienceMs) {
+  const signal = patienceMs && kept(SESSION) ? AbortSignal.timeout(patienceMs) : undefined;
+  /** @type {Session} */
+  const session = await askSession(signal).catch((problem) => (signal && problem.isTemporary && kept(SESSION)) || Promise.reject(problem));
+  person = personOf(session);
+  actFor(session, refused);
+  addEventListener("storage", ({ key }) => (key === SESSION || key === SIGNED_OUT) && follow());
+  addEventListener("pageshow", ({ persisted }) => persisted && follow());
+  return session;
+}
+
+/** Follows what another tab has done. */
+function follow() {
+  const current = personOf(kept(SESSION));
+  setAccess(current === person ? "granted" : current || kept(SIGNED_OUT) || access === "left" ? "left" : "ended");
+}
+
+/** @param {Problem} problem A 401. */
+function refused(problem) {
+  if (personOf(kept(SESSION)) === person) erase();
+  setAccess(problem.field === "person" || access === "left" ? "left" : "ended");
+}
+
+/** Asks whether this tab's person has access again. A server that has just started may have refused her by mistake. */
+export function regainAccess() {
+  askSession().then(() => setAccess("granted"), () => {});
+}
+
+/**
+ * Signs out, also without a network. Each tab then leaves her pages.
+ * @param {Session} session
+ */
+export async function signOut(session) {
+  keep(SIGNED_OUT, { environment: session.environment, name: session.name });
+  access = "left";
+  await erase();
+  // The next call of `askSession` tries again.
+  await call(SESSION, { method: "DELETE", signal: AbortSignal.timeout(2500) }).catch(() => {});
+  location.reload();
+}
