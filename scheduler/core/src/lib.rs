@@ -37,6 +37,7 @@ pub mod records;
 pub mod replica;
 pub mod reply;
 pub mod request;
+pub mod share;
 pub mod state;
 pub mod types;
 pub mod validate;

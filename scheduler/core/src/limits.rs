@@ -124,6 +124,8 @@ pub const ENVIRONMENT_SECRETS_MAX: usize = 1_000;
 pub const USER_SECRETS_MAX: usize = 20;
 /// How many of [`HOLDERS_MAX`] and of [`SECRETS_MAX`] tenants cannot take, in percent. Admins and workers need them.
 pub const ACCESS_RESERVE_PERCENT: usize = 20;
+/// How much of each limit of the cluster is [reserved](crate::share::Share) for single environments, in percent.
+pub const RESERVED_PERCENT: u64 = 10;
 /// Maximum number of places of photos, in all environments together.
 pub const PLACES_MAX: usize = 10_000;
 /// Maximum number of places that one request adds or removes.

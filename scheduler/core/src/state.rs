@@ -54,6 +54,7 @@ pub use cluster::places::PLACE_FIELD;
 pub use cluster::restore::Restoration;
 pub use cluster::rolls;
 pub use cluster::settings::{Setting, Settings};
+pub use cluster::shares::{DEFAULT_ENVIRONMENT, PROBE_ENVIRONMENT};
 pub use cluster::sleep::{Closing, ClusterSleep, EnvSleep, Sleep, SleepChange};
 pub use cluster::totals::Totals;
 pub use fleet::buying::{Settled, Started};

@@ -23,6 +23,7 @@ mod recover;
 mod replacing;
 mod script;
 mod scripts;
+mod shares;
 mod sleep;
 mod spares;
 mod stage;

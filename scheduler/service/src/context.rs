@@ -14,10 +14,10 @@ use crate::error::ApiError;
 pub use crate::principal::{Login, Principal};
 
 /// The environment of workers, and of callers for whom neither the request nor their credentials name one.
-pub const DEFAULT_ENVIRONMENT: &str = "default";
+pub const DEFAULT_ENVIRONMENT: &str = rebound_core::state::DEFAULT_ENVIRONMENT;
 /// The environment of pings, which only increment a counter to test whether the cluster commits. A caller who sees only
 /// its own environment pings in that environment instead.
-pub const PROBE_ENVIRONMENT: &str = "_probe";
+pub const PROBE_ENVIRONMENT: &str = rebound_core::state::PROBE_ENVIRONMENT;
 
 /// Which environments the answer to a call may show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

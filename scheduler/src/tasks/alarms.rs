@@ -1,12 +1,13 @@
 //! Each server watches its limits, failures and settings, and tells the others. The log, the metrics, CloudWatch and
 //! `rebound check` all show the one list of alarms that results. Start with [`Monitor`].
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rebound_alarms::{Alarms, with_remedy};
-use rebound_core::state::LimitUse;
+use rebound_core::state::{DEFAULT_ENVIRONMENT, LimitUse, PROBE_ENVIRONMENT};
 use rebound_proto::v1;
 use rebound_proto::v1::alarm::Kind;
 use rebound_service::backend::incidents;
@@ -75,6 +76,12 @@ impl Monitor {
                 .filter_map(|one| judge(Kind::Quota, one, recent.needed(one), server));
             own.alarms.extend(judged);
         }
+        // One tenant at its own limit does not stop a cluster that serves others.
+        if environments(state) > 1 {
+            for one in own.alarms.iter_mut().filter(|one| !one.environment.is_empty()) {
+                one.set_kind(Kind::Quota);
+            }
+        }
         for (name, times) in recent.failures() {
             own.alarms.push(self.failure(name, &times.to_string()));
         }
@@ -89,6 +96,7 @@ impl Monitor {
         let topic =
             |one: &v1::Alarm| format!("{} {} {} {}", one.kind, one.name, one.environment, one.servers);
         while let Some(state) = node.limit_use().await {
+            self.folder.share_among(environments(&state));
             let alarms = self.alarms(&state);
             let topics: Vec<String> = alarms.iter().map(topic).collect();
             log.retain(|known| topics.iter().any(|topic| topic == known));
@@ -178,6 +186,13 @@ impl Monitor {
     fn failure(&self, name: &str, detail: &str) -> v1::Alarm {
         alarm(Kind::Failures, name, "", &self.config.server.to_string(), detail)
     }
+}
+
+/// How many environments have limits among these. The default one always counts.
+fn environments(limits: &[LimitUse]) -> u64 {
+    let names = limits.iter().map(|one| one.environment.as_str());
+    let others = names.filter(|name| !["", DEFAULT_ENVIRONMENT, PROBE_ENVIRONMENT].contains(name));
+    others.collect::<BTreeSet<_>>().len() as u64 + 1
 }
 
 /// The alarm of a limit: [`Kind::Full`] if it is used up or lacks the room that is `needed`, and `near` from 80 % on.

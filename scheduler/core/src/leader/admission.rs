@@ -22,16 +22,9 @@ use crate::event::{Event, Fact};
 use crate::limits::{FULL_RETRY, OVERLOAD_RETRY, SHED_CAUTION, SHED_RETRY_MAX};
 use crate::reply::{CommandError, Reply, RequestError};
 use crate::state::State;
+use crate::state::cluster::shares::SubmitSize;
 use crate::state::work::jobs::{bytes_of, bytes_of_job};
 use crate::types::*;
-
-/// A submit's number of photos, and the number of bytes that the cluster must store for it. The cluster limits the
-/// total of each.
-#[derive(Clone, Copy, Debug, Default)]
-struct SubmitSize {
-    photos: u64,
-    bytes: u64,
-}
 
 /// An accepted submit that is not applied yet.
 #[derive(Clone, Copy, Debug)]
@@ -144,6 +137,7 @@ impl Admission {
     ) -> Result<Admitted, (Shed, RequestError)> {
         let photos = open.photos.len();
         let size = SubmitSize {
+            jobs: 1,
             photos,
             bytes: bytes_of_job(open) + bytes_of(&open.photos),
         };
@@ -158,10 +152,17 @@ impl Admission {
             self.outlooks.estimate((env, spec), &key, photos, basis)
         });
         let takes = estimate.map_or(0, |one| one.own);
-        let sum = self.admitted_sum;
-        let (with, bytes) = (size.photos + sum.photos, size.bytes + sum.bytes);
-        let with = if photos == 0 { 0 } else { with };
-        if let Err(full) = now.state.check_cluster_limits(with, bytes) {
+        let mut all = size.plus(self.admitted_sum);
+        if photos == 0 {
+            all.photos = 0;
+        }
+        let own = || {
+            let own = self.admitted.values().filter(|one| one.env == env);
+            own.fold(size, |sum, one| sum.plus(one.size))
+        };
+        let room = now.state.check_cluster_limits(all.photos, all.bytes);
+        let room = room.and_then(|()| now.state.check_shares_of_job(env, open, now.at, all, own));
+        if let Err(full) = room {
             let full = self.full(now.mono, full, env, takes, (request_id, trace));
             return Err((Shed::Full, full.into()));
         }
@@ -187,8 +188,7 @@ impl Admission {
 
     /// Remembers an accepted submit until it is applied.
     pub fn record_admitted(&mut self, request_id: RequestId, one: Admitted) {
-        self.admitted_sum.photos += one.size.photos;
-        self.admitted_sum.bytes += one.size.bytes;
+        self.admitted_sum = self.admitted_sum.plus(one.size);
         if let Some(env) = one.env {
             self.outlooks.add_pending(env, one.class, one.work);
         }
@@ -205,6 +205,7 @@ impl Admission {
     ) -> Result<Reply, RequestError> {
         let one = self.admitted.remove(&request_id);
         if let Some(one) = one {
+            self.admitted_sum.jobs -= one.size.jobs;
             self.admitted_sum.photos -= one.size.photos;
             self.admitted_sum.bytes -= one.size.bytes;
             if let Some(env) = one.env {

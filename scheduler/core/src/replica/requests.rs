@@ -9,6 +9,7 @@ use super::{Answer, ClientRequest, Origin, Output, Replica, Request, Shed, overl
 use crate::command::Command;
 use crate::limits::*;
 use crate::reply::{Reply, RequestError};
+use crate::share::Share;
 use crate::types::*;
 use crate::validate;
 
@@ -17,6 +18,9 @@ use crate::validate;
 pub(super) struct OpenRequests {
     open: BTreeMap<RequestId, Mono>,
     by_time: BTreeSet<(Mono, RequestId)>,
+    /// The environment of each open request of a tenant, and how many each environment has.
+    homes: BTreeMap<RequestId, EnvId>,
+    counts: BTreeMap<EnvId, u64>,
     /// Questions whose command is in raft's log: the command may still be applied.
     proposed: BTreeSet<RequestId>,
     /// Workers that have just connected: each must get a desired set.
@@ -29,6 +33,13 @@ impl OpenRequests {
             self.by_time.remove(&(before, request_id));
         }
         self.by_time.insert((deadline, request_id));
+    }
+
+    /// Counts a tenant's request, and returns how many its environment has open.
+    fn count(&mut self, request_id: RequestId, env: EnvId) -> u64 {
+        let count = self.counts.entry(env).or_default();
+        *count += u64::from(self.homes.insert(request_id, env).is_none());
+        *count
     }
 
     /// µs left until a request times out; `None` if it has timed out or was answered.
@@ -52,7 +63,15 @@ impl Replica {
             .min(REQUEST_TIMEOUT_MAX);
         let deadline = Mono(self.now.mono.0.saturating_add(timeout));
         self.requests.set_deadline(request.id, deadline);
-        if self.requests.open.len() > self.config.limits.requests {
+        let env = self.state.environments.find(&request.by.environment);
+        let own = env
+            .filter(|_| request.is_tenant)
+            .map_or(0, |env| self.requests.count(request.id, env));
+        let (all, max) = (
+            self.requests.open.len() as u64,
+            self.config.limits.requests as u64,
+        );
+        if all > max || Share::check(max, all, || self.state.sharing(), || own).is_err() {
             let refused = overload("too many requests at once", request.id, request.trace);
             self.refusals.record(self.now.mono, Shed::Proposals);
             return self.answer(request.id, Err(refused), out);
@@ -153,7 +172,10 @@ impl Replica {
             Request::Open(open) => self.request_open(id, by, is_tenant, trace, open, out),
             Request::Transfer(to) => self.request_transfer(id, to, out),
             request => match self.command_for(&by, request) {
-                Ok(Some(command)) => self.propose_for(Origin::Request(id), by, trace, command, out),
+                Ok(Some(command)) => match self.state.check_shares(&by.environment, &command) {
+                    Ok(()) => self.propose_for(Origin::Request(id), by, trace, command, out),
+                    Err(rejected) => self.answer(id, Err(rejected.into()), out),
+                },
                 Ok(None) => self.answer(id, Ok(Answer::applied(Reply::Done)), out),
                 Err(refused) => self.answer(id, Err(refused), out),
             },
@@ -224,6 +246,9 @@ impl Replica {
         if let Some(deadline) = self.requests.open.remove(&request_id) {
             self.requests.by_time.remove(&(deadline, request_id));
             self.requests.proposed.remove(&request_id);
+            if let Some(env) = self.requests.homes.remove(&request_id) {
+                self.requests.counts.entry(env).and_modify(|count| *count -= 1);
+            }
             out.replies.push((request_id, answer));
         }
     }

@@ -13,6 +13,7 @@ pub(crate) mod places;
 pub(crate) mod restore;
 pub mod rolls;
 pub(crate) mod settings;
+pub(crate) mod shares;
 pub(crate) mod sleep;
 pub(crate) mod tenancy;
 pub(crate) mod totals;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -47,6 +48,8 @@ pub struct Folder {
     durable: Mutex<BTreeSet<PathBuf>>,
     /// One permit for each byte of [`SPOOL_BYTES_MAX`].
     memory: Arc<Semaphore>,
+    /// How many environments share the folder, with those that have no file yet.
+    environments: AtomicU64,
 }
 
 /// A file that is not in the store yet. Dropping it deletes it.
@@ -140,7 +143,8 @@ impl Drop for Arriving {
 impl Spool for Arriving {
     async fn write(&mut self, part: Bytes) -> Result<(), FileError> {
         let mut received = self.take()?;
-        let room = received.folder.has_room(&received.name, UPLOADS_PERCENT);
+        let more = part.len() as u64;
+        let room = received.folder.has_room(&received.name, more, UPLOADS_PERCENT);
         let room = room.inspect_err(|why| received.note_refusal(why, part.len()));
         // The part may keep a much larger buffer alive.
         room.and_then(|()| received.add(Bytes::copy_from_slice(&part)))
@@ -185,6 +189,7 @@ impl Folder {
             config: config.clone(),
             used: Mutex::new(used),
             durable: Mutex::default(),
+            environments: AtomicU64::new(1),
             memory: Arc::new(Semaphore::new(SPOOL_BYTES_MAX)),
         })
     }
@@ -209,13 +214,7 @@ impl Folder {
 
     /// Fails if the room that is left is needed for galleries: without them, no photo is read.
     pub(super) fn has_room_for_clients(&self, name: &Name) -> Result<(), FileError> {
-        self.has_room(name, CLIENTS_PERCENT)
-    }
-
-    /// Fails if this share of a quota is used, or the disk is nearly full.
-    fn has_room(&self, name: &Name, percent: u64) -> Result<(), FileError> {
-        disk_has(&self.root, 2 * FREE_BYTES_MIN)?;
-        self.fits(&self.used(), name, 0, percent)
+        self.has_room(name, 0, CLIENTS_PERCENT)
     }
 
     /// Fails if more bytes for an environment would exceed this share of a quota.
@@ -261,7 +260,7 @@ impl Folder {
 
     /// A temporary file for a photo of the environment of `name`.
     pub(super) fn spool(self: &Arc<Self>, name: &Name) -> Result<Arriving, FileError> {
-        self.has_room(name, UPLOADS_PERCENT)?;
+        self.has_room(name, 0, UPLOADS_PERCENT)?;
         let received = Some(self.expect(name)?);
         telemetry::uploads_arriving(1);
         Ok(Arriving {

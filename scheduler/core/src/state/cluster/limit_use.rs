@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use super::shares::for_tenants;
 use crate::limits::{
-    ACCESS_RESERVE_PERCENT, DOCUMENTS_MAX, DOCUMENTS_MAX_BEFORE_VISITS, ENVIRONMENT_SECRETS_MAX,
-    ENVIRONMENT_USERS_MAX, ENVIRONMENTS_MAX, HOLDERS_MAX, PLACES_MAX, SECRETS_MAX, SPECS_MAX, VISITS_MAX,
-    WORKERS_MAX,
+    DOCUMENTS_MAX, DOCUMENTS_MAX_BEFORE_VISITS, ENVIRONMENT_SECRETS_MAX, ENVIRONMENT_USERS_MAX,
+    ENVIRONMENTS_MAX, HOLDERS_MAX, PLACES_MAX, SECRETS_MAX, SPECS_MAX, VISITS_MAX, WORKERS_MAX,
 };
 use crate::state::{State, Subject};
 use crate::version::VISITS;
@@ -93,8 +93,6 @@ impl State {
         } else {
             DOCUMENTS_MAX_BEFORE_VISITS
         };
-        // Tenants are refused before admins and workers.
-        let for_tenants = |max: usize| max - max * ACCESS_RESERVE_PERCENT / 100;
         let fixed = [
             ("visits in a cluster", visits, VISITS_MAX),
             (

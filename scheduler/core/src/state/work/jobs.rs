@@ -247,6 +247,8 @@ pub struct Jobs {
     by_cost: SortedSet<(EnvId, u64, JobId)>,
     /// Sum of [`Job::bytes`] over the jobs that have not ended.
     live_bytes: u64,
+    /// The same for each environment that has had a live job.
+    live_bytes_of: BTreeMap<EnvId, u64>,
     backlog: Backlog,
 }
 
@@ -264,6 +266,7 @@ impl Jobs {
             ended: SortedSet::default(),
             by_cost: SortedSet::default(),
             live_bytes: 0,
+            live_bytes_of: BTreeMap::new(),
             backlog: Backlog::new(),
         }
     }
@@ -358,20 +361,32 @@ impl Jobs {
         self.live_bytes
     }
 
+    /// An environment's part of [`Self::live_bytes`].
+    pub(crate) fn live_bytes_of(&self, env: EnvId) -> u64 {
+        self.live_bytes_of.get(&env).copied().unwrap_or(0)
+    }
+
     /// Adds to [`Job::bytes`] of a live job.
     pub(crate) fn add_live_bytes(&mut self, env: EnvId, id: JobId, bytes: u64) {
         let job = self.table.get_mut(&(env, id)).expect("just found");
         job.bytes += bytes;
         self.live_bytes += bytes;
+        *self.live_bytes_of.entry(env).or_default() += bytes;
     }
 
     /// Subtracts [`Job::bytes`] of a job that has ended from the sum over live jobs.
     pub(crate) fn remove_live_bytes(&mut self, env: EnvId, id: JobId) {
-        self.live_bytes -= self.table.get(&(env, id)).map_or(0, |job| job.bytes);
+        let bytes = self.table.get(&(env, id)).map_or(0, |job| job.bytes);
+        self.live_bytes -= bytes;
+        *self.live_bytes_of.entry(env).or_default() -= bytes;
     }
 
-    fn sum_of_bytes(&self) -> u64 {
-        self.live().map(|(.., job)| job.bytes).sum()
+    fn sums_of_bytes(&self) -> BTreeMap<EnvId, u64> {
+        let mut sums = BTreeMap::<EnvId, u64>::new();
+        for (env, _, job) in self.live() {
+            *sums.entry(env).or_default() += job.bytes;
+        }
+        sums
     }
 
     /// How many jobs are open.

@@ -1,9 +1,12 @@
 //! How near the folder is to refusing uploads, which it refuses first.
 
-use rebound_core::state::LimitUse;
-use rebound_service::backend::{FileError, incidents};
+use std::sync::atomic::Ordering;
 
-use super::{FREE_BYTES_MIN, Folder, Received, UPLOADS_PERCENT};
+use rebound_core::share::Share;
+use rebound_core::state::LimitUse;
+use rebound_service::backend::{FileError, Name, incidents};
+
+use super::{FREE_BYTES_MIN, Folder, Received, UPLOADS_PERCENT, disk_has};
 use crate::drivers::disk;
 
 const ALL: &str = "bytes that files.quota_mib allows for uploads";
@@ -12,6 +15,25 @@ const DATA_DISK: &str = "bytes on the disk of data_dir";
 const FILES_DISK: &str = "bytes on the disk of the folder files";
 
 impl Folder {
+    /// Keeps a [`Share`] of the folder for each of so many environments.
+    pub fn share_among(&self, environments: u64) {
+        self.environments.store(environments, Ordering::Relaxed);
+    }
+
+    /// Fails if this percentage of a quota is used, or the disk is nearly full, or `more` bytes would take what is kept
+    /// for other environments.
+    pub(super) fn has_room(&self, name: &Name, more: u64, percent: u64) -> Result<(), FileError> {
+        disk_has(&self.root, 2 * FREE_BYTES_MIN)?;
+        let used = self.used();
+        self.fits(&used, name, 0, percent)?;
+        let max = (self.config.quota_mib << 20) * percent / 100;
+        let all = max.min(used.values().sum::<u64>() + more);
+        let own = || used.get(&name.environment).copied().unwrap_or(0) + more;
+        let why = "the rest of files.quota_mib in the servers' settings is kept for other environments";
+        Share::check(max, all, || self.environments.load(Ordering::Relaxed), own)
+            .map_err(|_| FileError::Full(why.to_owned()))
+    }
+
     /// The use of the folder's quotas.
     pub fn quota_use(&self) -> Vec<LimitUse> {
         let max = |mib: u64| (mib << 20) * UPLOADS_PERCENT / 100;

@@ -30,7 +30,9 @@ impl Jobs {
             .filter(|(_, job)| job.phase == Phase::Open)
             .count();
         assert_eq!(open, self.closing.len());
-        assert_eq!(self.live_bytes, self.sum_of_bytes(), "bytes of live jobs");
+        let sums = self.sums_of_bytes();
+        assert_eq!(self.live_bytes, sums.values().sum::<u64>(), "bytes of live jobs");
+        assert!(sums.iter().all(|(env, sum)| self.live_bytes_of(*env) == *sum));
         assert_eq!(self.backlog, self.sum_of_backlog(), "backlog");
         let ended = self.table.iter().filter(|(_, job)| job.ended.is_some());
         let ended = ended.map(|((_, id), job)| (job.ended.expect("filtered"), *id));

@@ -93,7 +93,8 @@ impl Jobs {
         self.due = self.live_due().collect();
         let open = self.live().filter(|(.., job)| job.phase == Phase::Open);
         self.closing = open.map(|(_, id, job)| (job.close_at, id)).collect();
-        self.live_bytes = self.sum_of_bytes();
+        self.live_bytes_of = self.sums_of_bytes();
+        self.live_bytes = self.live_bytes_of.values().sum();
         self.backlog = self.sum_of_backlog();
     }
 }
