@@ -6,6 +6,7 @@ pub mod fault;
 pub mod file;
 mod folders;
 pub mod retry;
+mod stored;
 mod upload;
 pub mod web;
 

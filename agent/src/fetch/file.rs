@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use super::FETCH_TIMEOUT;
 use super::folders::{FileId, Folders, id, private};
+use super::stored::may_be_photo;
 use super::web::redacted;
 use crate::machine::Failure;
 
@@ -160,6 +161,9 @@ impl Files {
             return input(format!("{name} has {bytes} bytes; at most {max} are taken"));
         }
         let file = File::open(path_to(&handle).map_err(gone)?).map_err(gone)?;
+        if !may_be_photo(&real, &meta, &file).map_err(gone)? {
+            return input(format!("{name} is refused: it does not look like a photo"));
+        }
         // SAFETY: the call only gives advice on an open descriptor and touches no memory of this process.
         unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_WILLNEED) };
         let (path, pin) = if real.file_name() == named.file_name() && is_ours_alone(&real) {

@@ -2,6 +2,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 
+const JPEG: &[u8] = b"\xff\xd8\xff\xe0\0";
+
 fn cause(uri: &str) -> Cause {
     path_of(uri).unwrap_err().cause
 }
@@ -122,6 +124,7 @@ fn the_agents_own_files_and_the_systems_are_refused_under_any_name() {
     ] {
         assert_eq!(host.look(name).unwrap_err(), private(&host.path(name)));
     }
+    fs::write(host.path("photos/a.jpg"), JPEG).unwrap();
     fs::hard_link(host.path("photos/a.jpg"), host.path("photos/copy.jpg")).unwrap();
     assert!(host.look("photos/copy.jpg").is_ok(), "a photo may have two names");
 }
@@ -172,4 +175,53 @@ async fn a_photo_that_is_swapped_after_its_check_gives_nothing_away() {
 fn a_message_shows_no_signature() {
     let failure = path_of("ftp://ada:secret@a.example/1.jpg?sig=secret").unwrap_err();
     assert!(!failure.message.contains("secret"), "{}", failure.message);
+}
+
+#[test]
+fn an_allowed_folder_does_not_open_the_folders_of_rebound_in_it() {
+    for names in [
+        ["CURRENT", "IDENTITY"],
+        ["~uploads", "north"],
+        ["spool", "session"],
+        ["ca.pem", "token"],
+        ["head.json", "full"],
+    ] {
+        let mut host = Host::new();
+        host.files.folders.allowed = vec![host.path("")];
+        symlink(host.path("other/b.jpg"), host.path("photos/link.jpg")).unwrap();
+        assert!(host.look("photos/link.jpg").is_ok());
+        for name in names {
+            fs::write(host.path("other").join(name), "").unwrap();
+        }
+        for name in [
+            "other/b.jpg",
+            "other/gone.jpg",
+            "photos/../other/b.jpg",
+            "photos/link.jpg",
+        ] {
+            assert_eq!(host.look(name).unwrap_err(), private(&host.path(name)));
+        }
+    }
+}
+
+#[test]
+fn a_file_must_look_like_a_photo_under_its_real_name() {
+    let host = Host::new();
+    let files: [(&str, &[u8], u32, bool); 6] = [
+        ("0001", JPEG, 0o600, true),
+        ("scan.dcm", b"\0DICM", 0o644, true),
+        ("server.toml", b"server = 1\n", 0o644, false),
+        ("key.der", b"0\x02\x01", 0o600, false),
+        ("plain.backup", b"RBNDBKUP\0", 0o644, false),
+        ("sealed.backup", b"age-encryption.org/v1\n\0", 0o644, false),
+    ];
+    for (name, content, mode, is_photo) in files {
+        let (path, soft, hard) = (host.path(name), format!("{name}.jpg"), format!("{name}.png"));
+        fs::write(&path, content).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+        symlink(&path, host.path(&soft)).unwrap();
+        assert_eq!(host.look(&soft).is_ok(), is_photo, "{soft}");
+        fs::hard_link(&path, host.path(&hard)).unwrap();
+        assert_eq!(host.look(&hard).is_ok(), is_photo, "{hard}");
+    }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use rebound_agent_protocol::manifest;
 use rebound_proto::v1::Cause;
 
+use super::stored::is_folder_of_rebound;
 use crate::config::Config;
 use crate::machine::Failure;
 
@@ -74,7 +75,7 @@ impl Folders {
             |place: &PathBuf| real.starts_with(place) || id_at(place).is_some_and(|id| above.contains(&id));
         let is_system =
             SYSTEM.iter().any(|folder| real.starts_with(folder)) && !real.starts_with(SHARED_MEMORY);
-        if is_system || self.own.iter().any(is_below) {
+        if is_system || self.own.iter().any(is_below) || real.ancestors().any(is_folder_of_rebound) {
             return Err(private(named));
         }
         if !self.allowed.is_empty() && !self.allowed.iter().any(is_below) {
