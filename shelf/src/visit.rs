@@ -194,14 +194,15 @@ impl Verdict {
     }
 }
 
-/// Shortens a photo's URI for [`Visit::replacements`]: drops its query, and then folders from the front until at most
-/// `max` bytes are left. The file's name always stays whole.
-pub fn short_name(uri: &str, max: usize) -> &str {
-    let mut name = uri.split('?').next().unwrap_or_default();
+/// Shortens a photo's URI for [`Visit::replacements`]: drops what reports drop of it, and then folders from the front
+/// until at most `max` bytes are left. The file's name always stays whole.
+pub fn short_name(uri: &str, max: usize) -> String {
+    let uri = rebound_text::photo_uri(uri);
+    let mut name = uri.as_str();
     while name.len() > max
         && let Some((_, rest)) = name.split_once('/')
     {
         name = rest;
     }
-    name
+    name.to_owned()
 }

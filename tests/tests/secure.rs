@@ -287,7 +287,7 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     let jobs: Value =
         serde_json::from_str(&ada.succeeds(&["job", "list", "-o", "json"]).stdout).expect("JSON");
     assert_eq!(jobs, Value::Array(Vec::new()), "the jobs of others");
-    let submit = ["submit", "file:///b.jpg", "--recogniser", "noop", "--wait"];
+    let submit = ["submit", "s3://north/b.jpg", "--recogniser", "noop", "--wait"];
     // The message ends here: it does not suggest a retry.
     ada.is_refused(&submit, "this needs the role submitter; yours is reader\n");
     ada.is_refused(

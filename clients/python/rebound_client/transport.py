@@ -33,7 +33,9 @@ class Problem(Exception):
 
 def path(*segments: str) -> str:
     """The path under `/v1` with these segments. They may contain anything."""
-    return "/v1/" + "/".join(quote(segment, safe="") for segment in segments)
+    # Unless they are escaped, these two name the folder and its parent.
+    dots = {".": "%2E", "..": "%2E%2E"}
+    return "/v1/" + "/".join(dots.get(segment) or quote(segment, safe="") for segment in segments)
 
 
 def request(http: httpx.Client, patience: float, method: str, url: str, **options: Any) -> httpx.Response:

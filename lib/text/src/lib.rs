@@ -15,6 +15,7 @@ mod name;
 mod no_photo;
 mod number;
 mod retry_after;
+mod segment;
 mod table;
 mod uri;
 
@@ -22,5 +23,6 @@ pub use decode::{Undecodable, decode, text};
 pub use name::{loose_name, plain_name};
 pub use no_photo::NoPhoto;
 pub use retry_after::retry_after;
+pub use segment::{Keep, path_segment};
 pub use table::{Row, Table};
-pub use uri::hide_signature;
+pub use uri::{hide_signature, photo_uri};

@@ -4,15 +4,53 @@ use std::borrow::Cow;
 
 /// A URI without the parts that may grant access: a URL's user name, password, query and fragment. Use it wherever a
 /// table, a log or a message shows a URI. Paths, `file://` and `s3://` have no such parts, and stay as they are.
+///
+/// It also cleans URLs that no parser takes: with a wrong number of slashes, without a scheme, or with a password that
+/// is not escaped.
 pub fn hide_signature(uri: &str) -> Cow<'_, str> {
-    let is_literal = |scheme: &str| ["file", "s3"].iter().any(|one| scheme.eq_ignore_ascii_case(one));
-    let Some((scheme, rest)) = uri.split_once("://").filter(|(scheme, _)| !is_literal(scheme)) else {
+    let Some((front, rest)) = split_at_authority(uri) else {
         return uri.into();
     };
-    let rest = rest.split(['?', '#']).next().unwrap_or_default();
-    let authority = rest.split('/').next().unwrap_or_default();
-    let host_at = authority.rfind('@').map_or(0, |at| at + 1);
-    format!("{scheme}://{}", &rest[host_at..]).into()
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    // What follows a colon and is no port begins a password, which has one of these three characters.
+    let is_cut = !authority.contains(['@', ']'])
+        && authority
+            .split_once(':')
+            .is_some_and(|(_, port)| port.parse::<u16>().is_err());
+    let user_end = if is_cut {
+        rest.find('@')
+    } else {
+        authority.rfind('@')
+    };
+    let place = &rest[user_end.map_or(0, |at| at + 1)..];
+    format!("{front}{}", place.split(['?', '#']).next().unwrap_or_default()).into()
+}
+
+/// The URI by which reports know a photo: that of [`hide_signature`], and without an S3 object's version.
+pub fn photo_uri(uri: &str) -> String {
+    hide_signature(uri)
+        .split('?')
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+/// Splits a URL before its user or host. `None` for a path, and for `file:` and `s3:`.
+fn split_at_authority(uri: &str) -> Option<(&str, &str)> {
+    let (scheme, rest) = uri.split_once(':')?;
+    let is_one_of = |names: [&str; 2]| names.iter().any(|one| scheme.trim().eq_ignore_ascii_case(one));
+    let rest = if is_one_of(["file", "s3"]) {
+        return None;
+    } else if is_one_of(["http", "https"]) {
+        rest.trim_start_matches(['/', '\\'])
+    } else if let Some((_, rest)) = uri.split_once("://") {
+        rest
+    } else {
+        let rest = uri.trim_start_matches('/');
+        let (user, _) = rest.split_once('/')?.0.rsplit_once('@')?;
+        user.contains(':').then_some(rest)?
+    };
+    Some(uri.split_at(uri.len() - rest.len()))
 }
 
 #[cfg(test)]
@@ -37,6 +75,14 @@ mod tests {
             ),
             ("file:///shelf #1.jpg", "file:///shelf #1.jpg"),
             ("why?.jpg", "why?.jpg"),
+            ("12:30@2x.jpg", "12:30@2x.jpg"),
+            ("upload:///a%40b/1.jpg", "upload:///a%40b/1.jpg"),
+            ("http://a.example:81/x@2.jpg", "http://a.example:81/x@2.jpg"),
+            ("http://[::1]/x@2.jpg", "http://[::1]/x@2.jpg"),
+            ("http://ada:p/a?s#s@a.example/1.jpg?sig", "http://a.example/1.jpg"),
+            ("https:/ada:pass@a.example/1.jpg", "https:/a.example/1.jpg"),
+            ("https:///ada:pass@a example/1.jpg", "https:///a example/1.jpg"),
+            ("/ada:pass@a.example/1.jpg#key", "/a.example/1.jpg"),
         ] {
             assert_eq!(hide_signature(uri), shown);
         }

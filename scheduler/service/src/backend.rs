@@ -126,7 +126,8 @@ pub struct BackupHealth {
 pub trait Receivers: Send + Sync {
     /// True if all reports are copied to a bucket, whether or not their environment has a webhook.
     fn has_bucket(&self) -> bool;
-    /// Copies a report to this path in the cluster's folder of the bucket, if there is one. Never overwrites an object.
+    /// Copies a report to this path in the cluster's folder of the bucket, if there is one. Never overwrites an object:
+    /// if the path has another report, this one goes beside it.
     async fn copy(&self, path: &str, json: &[u8]) -> Result<(), SendError>;
     /// Like [`Receivers::copy`], but overwrites the object.
     async fn replace(&self, path: &str, content: &[u8]) -> Result<(), SendError>;

@@ -2,8 +2,9 @@
 
 use rebound_core::codec::client;
 use rebound_core::command::Open;
-use rebound_core::query::{GetJob, GetResults, GetTask, ListAllJobs, ListJobs};
-use rebound_core::reply::RequestError;
+use rebound_core::query::{GetJob, GetResults, GetTask, IsConfined, ListAllJobs, ListJobs};
+use rebound_core::records::Photos;
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::PLACE_FIELD;
 use rebound_core::types::{JobId, TraceId};
 use rebound_core::write::{Append, Cancel, Close, Opened};
@@ -12,9 +13,10 @@ use rebound_proto::v1;
 use crate::authz::{ADMIN, READ, SUBMIT, allow};
 use crate::backend::{NodeError, TaskRecords};
 use crate::calls;
-use crate::context::CallContext;
+use crate::context::{CallContext, DEFAULT_ENVIRONMENT, Scope};
 use crate::error::ApiError;
 use crate::service::Service;
+use crate::tenant::hide_replaced;
 
 calls! {
     /// The calls about jobs.
@@ -36,8 +38,14 @@ pub async fn open_job(
     call: &CallContext,
     timeout_us: u64,
     trace: Option<TraceId>,
-    open: Open,
+    mut open: Open,
 ) -> Result<Opened, NodeError> {
+    let local = check_local(service, call, timeout_us, &open.photos).await;
+    local.inspect_err(|error| audit_place(service, call, "Jobs/Open", error))?;
+    // A photo with an id names the replaced one by its id.
+    if open.photo.is_none() {
+        hide_replaced(&mut open.labels);
+    }
     let mut origin = call.origin(timeout_us);
     origin.trace = trace.unwrap_or(origin.trace);
     let mut opened = service
@@ -57,8 +65,39 @@ pub(crate) async fn append_photos(
     timeout_us: u64,
     append: Append,
 ) -> Result<u64, NodeError> {
+    let local = check_local(service, call, timeout_us, &append.photos).await;
+    local.inspect_err(|error| audit_place(service, call, "Jobs/Append", error))?;
     let appended = service.write(call, timeout_us, append).await;
     appended.inspect_err(|error| audit_place(service, call, "Jobs/Append", error))
+}
+
+/// Lets a tenant name files on the workers' hosts only if it has places, to which the leader then holds it. The default
+/// environment is that of the people who run the cluster.
+async fn check_local(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    photos: &Photos,
+) -> Result<(), NodeError> {
+    let environment = call.environment();
+    let is_free =
+        call.scope() == Scope::All || environment == DEFAULT_ENVIRONMENT || photos.iter().all(is_remote);
+    if is_free || service.read(call, timeout_us, IsConfined).await? {
+        return Ok(());
+    }
+    let field = PLACE_FIELD;
+    let why = format!(
+        "a photo that is neither on the web nor in S3 is in no place of environment {environment}; an admin adds \
+         places with `rebound operator environment set {environment} --photos PREFIX`"
+    );
+    Err(CommandError::Invalid { field, why }.into())
+}
+
+fn is_remote(uri: &str) -> bool {
+    let (scheme, _) = uri.split_once("://").unwrap_or_default();
+    ["http", "https", "s3", "upload"]
+        .iter()
+        .any(|one| scheme.eq_ignore_ascii_case(one))
 }
 
 /// Records a call that was refused because of a photo's place. The record leaves out the photo's address.

@@ -4,12 +4,20 @@
 use rebound_core::query::JobView;
 use rebound_core::replica::Outlook;
 use rebound_core::reply::{CommandError, RequestError};
+use rebound_core::state::visits::REPLACES_LABEL;
 use rebound_core::types::Index;
 use rebound_text::hide_signature;
 
 use crate::authz::{SUBMIT, allow};
 use crate::backend::{NodeError, incidents};
 use crate::context::{CallContext, Scope};
+
+/// Takes the secrets out of the label that names a replaced photo. Every reader sees labels.
+pub(crate) fn hide_replaced(labels: &mut [(String, String)]) {
+    for (_, value) in labels.iter_mut().filter(|(key, _)| key == REPLACES_LABEL) {
+        *value = hide_signature(value).into_owned();
+    }
+}
 
 impl CallContext {
     /// A position in the log as the caller may see it. All environments share the log, so positions tell how much others
@@ -38,7 +46,9 @@ impl CallContext {
 
     /// A job as the caller may see it. For a tenant, the job's estimated end and its reason for waiting are filtered,
     /// because they could reveal the work of other environments.
-    pub(crate) fn job(&self, view: JobView) -> JobView {
+    pub(crate) fn job(&self, mut view: JobView) -> JobView {
+        // Earlier builds stored labels as they came.
+        hide_replaced(&mut view.job.labels);
         match self.scope() {
             Scope::All => view,
             Scope::Own => view.for_tenant(),

@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 use rebound_aws::allowlist::{self, Refusal};
 use rebound_aws::s3::Buckets;
 use rebound_aws::{Access, Proxy, chain, sns};
-use rebound_service::backend::{DailySettings, Receivers, SendError};
+use rebound_service::backend::{DailySettings, Digest, Receivers, SendError};
+use rebound_text::hide_signature;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Client, NoProxy, StatusCode, Url, redirect};
 
@@ -57,7 +58,8 @@ impl ReportReceivers {
     ///
     /// An error message that says why the address cannot be used.
     fn allowed_url(&self, url: &str) -> Result<Url, String> {
-        let url = Url::parse(url).map_err(|error| format!("{url:?} is not a URL: {error}"))?;
+        let url =
+            Url::parse(url).map_err(|error| format!("{:?} is not a URL: {error}", hide_signature(url)))?;
         match allowlist::check(&url, &self.allowed) {
             Ok(()) => Ok(url),
             Err(Refusal::Elsewhere) => Err(format!(
@@ -114,6 +116,13 @@ impl Receivers for ReportReceivers {
             return Ok(());
         };
         let key = format!("{prefix}{}/{path}", self.cluster);
+        let put = self.buckets.put_once(bucket, &key, json).await;
+        if put.map_err(not_taken)?.is_none_or(|first| first[..] == *json) {
+            return Ok(());
+        }
+        // An earlier visit had this id. The second key depends only on the content, so a repeat finds it.
+        let digest = Digest::of(json).to_string();
+        let key = format!("{}-{digest:.16}.json", key.trim_end_matches(".json"));
         let put = self.buckets.put_once(bucket, &key, json).await;
         put.map(drop).map_err(not_taken)
     }

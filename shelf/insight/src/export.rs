@@ -10,7 +10,7 @@ use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::parser::parse_message_type;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rebound_text::{Keep, path_segment};
 
 use crate::file::Reader;
 use crate::tables::{Kind, NOT_CHECKED, Table, meaning};
@@ -18,7 +18,6 @@ use crate::{Answer, Day, InsightError};
 
 /// Tells spreadsheets that a file is UTF-8.
 pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// The names of [`Table::ALL`], and then that of the review's table.
 pub fn tables() -> Vec<&'static str> {
@@ -31,7 +30,7 @@ pub fn tables() -> Vec<&'static str> {
 
 /// Where a day's Parquet file belongs, in Hive's layout.
 pub fn path(table: &str, environment: &str, day: Date) -> String {
-    let environment = utf8_percent_encode(environment, ESCAPED);
+    let environment = path_segment(environment, Keep::Plain);
     format!("{table}/environment={environment}/day={day}/data.parquet")
 }
 

@@ -34,13 +34,7 @@ impl Source {
         let picture = match self {
             Source::File(path) => path.display().to_string(),
             Source::Upload { name, .. } => name.clone(),
-            Source::Url(text) => match Url::parse(text) {
-                Ok(url) if url.has_host() => {
-                    let place = url.authority().rsplit('@').next().unwrap_or_default();
-                    format!("{}://{place}{}", url.scheme(), url.path())
-                }
-                _ => text.split('?').next().unwrap_or_default().to_owned(),
-            },
+            Source::Url(text) => rebound_text::photo_uri(text),
         };
         Problem {
             sku: sku.to_owned(),

@@ -13,6 +13,7 @@ use rebound_service::backend::{NodeError, SendError};
 use rebound_service::daily::DAILY;
 use rebound_service::pauses::pauses;
 use rebound_service::webhooks::Message;
+use rebound_text::{Keep, path_segment};
 
 use crate::revisions::unpack;
 
@@ -166,6 +167,8 @@ impl Deliveries {
         let sent = match (json, webhook) {
             (Err(why), _) => Err(SendError::from(why.to_string())),
             (Ok(json), None) => {
+                let [environment, visit] =
+                    [environment, visit].map(|name| path_segment(name, Keep::Readable));
                 let path = format!("reports/{environment}/{visit}/{file}.json");
                 self.scheduler.receivers.copy(&path, &json).await
             }

@@ -18,11 +18,12 @@ use rebound_service::documents::DocumentStore;
 use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, ErrorCode, Service};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 
 use crate::catalogues::Catalogues;
 use crate::revisions::Revisions;
 use crate::threads::Threads;
+use crate::turns::{Locks, Turns};
 
 mod crops;
 mod keeper;
@@ -47,11 +48,11 @@ pub struct Facts {
     threads: Threads,
     catalogues: Catalogues,
     revisions: Revisions,
-    pub(crate) turns: Arc<Semaphore>,
+    pub(crate) turns: Turns,
     /// Lets one photo be decoded at a time.
-    cutting: Arc<Semaphore>,
+    cutting: Turns,
     /// Held from reading a day's list until its new one is written.
-    pub(crate) writing: Mutex<()>,
+    pub(crate) writing: Locks,
     /// The environments that may need new sums, each with the digests of sums that could not be read.
     unsummed: Mutex<BTreeMap<String, Vec<String>>>,
 }
@@ -78,15 +79,15 @@ impl Facts {
         let processors = scheduler.host.processors();
         Facts {
             host: scheduler.host.clone(),
-            cutting: Arc::new(Semaphore::new(1)),
+            cutting: Turns::new(1),
             files: scheduler.files.clone(),
             receivers: scheduler.receivers.clone(),
             documents: scheduler.documents.clone(),
             threads: threads.clone(),
             catalogues: catalogues.clone(),
             revisions: revisions.clone(),
-            turns: Arc::new(Semaphore::new((processors / 2).clamp(1, VIEWS_MAX))),
-            writing: Mutex::default(),
+            turns: Turns::new((processors / 2).clamp(1, VIEWS_MAX)),
+            writing: Locks::default(),
             unsummed: Mutex::default(),
         }
     }

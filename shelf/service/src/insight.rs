@@ -41,11 +41,9 @@ calls! {
     "Insight/Invent", ADMIN => invent(v1::InventVisitsRequest) -> v1::InventVisitsReply;
 }
 
-async fn turn(facts: &Facts) -> Result<OwnedSemaphorePermit, ApiError> {
-    let turn = tokio::time::timeout(TURN_WAIT_MAX, facts.turns.clone().acquire_owned()).await;
-    turn.ok()
-        .and_then(Result::ok)
-        .ok_or_else(|| ApiError::overloaded("views that are being computed"))
+async fn turn(facts: &Facts, environment: &str) -> Result<OwnedSemaphorePermit, ApiError> {
+    let turn = tokio::time::timeout(TURN_WAIT_MAX, facts.turns.take(environment, 1)).await;
+    turn.map_err(|_| ApiError::overloaded("views that are being computed"))
 }
 
 async fn view(
@@ -75,7 +73,7 @@ async fn view(
     let invented = days.values().any(|day| !day.invented.is_empty());
 
     // The blocking work shares the turn, so it is held until that ends, even if the caller has left.
-    let turn = Arc::new(turn(facts).await?);
+    let turn = Arc::new(turn(facts, environment).await?);
     let mut scan = facts.scan(environment, scan, &days, today, &turn).await?;
     if view.is_reviewed() && days.values().any(|day| day.has_answers()) {
         for span in scan.periods(&days) {
@@ -115,7 +113,7 @@ async fn unvisited(
             format!("the range must have 1 to {UNVISITED_DAYS_MAX} days"),
         ));
     }
-    let (_turn, mut visited) = (turn(facts).await?, BTreeSet::new());
+    let (_turn, mut visited) = (turn(facts, environment).await?, BTreeSet::new());
     for (date, day) in facts.days(environment).await?.range(from..=to) {
         let files = facts.fetch(environment, *date, &day.files).await?;
         visited.extend(facts.compute(move || Day::open(&files)?.stores()).await?);
@@ -173,7 +171,7 @@ async fn rebuild(
 ) -> Result<v1::RebuildInsightReply, ApiError> {
     let (facts, environment) = (&service.facts, call.environment());
     facts.today().await?;
-    let _writing = facts.writing.lock().await;
+    let _writing = facts.writing.lock(environment).await;
     // The progress goes back first, so that a rebuild that is cut off leaves no gap.
     unless_damaged(facts.set_progress(environment, 0).await)?;
     service.revisions.note_stored(environment);
@@ -214,7 +212,7 @@ async fn invent(
     let (facts, environment) = (&service.facts, call.environment());
     let market =
         Arc::new(Market::new(request.stores, request.months, facts.today().await?).map_err(refusal)?);
-    let _writing = facts.writing.lock().await;
+    let _writing = facts.writing.lock(environment).await;
     let mut days = facts.days(environment).await?;
     if request.stores > 0
         && days

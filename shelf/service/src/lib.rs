@@ -25,6 +25,7 @@ mod results;
 mod revisions;
 mod service;
 mod threads;
+mod turns;
 mod upload_memory;
 
 pub use service::ShelfService;

@@ -13,11 +13,11 @@ use rebound_service::documents::DocumentStore;
 use rebound_shelf::report::{PhotoShelf, Report, SURE};
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Facing;
-use tokio::sync::Semaphore;
 
 use crate::pictures::variety::Appearance;
 use crate::results::seen;
 use crate::revisions::Revisions;
+use crate::turns::Turns;
 
 pub mod grouping;
 
@@ -49,7 +49,7 @@ pub struct Doubts {
     revisions: Revisions,
     cache: Mutex<BTreeMap<Key, Packs>>,
     /// Held while packs are grouped, so that this takes at most one processor from reports.
-    pub turn: Semaphore,
+    pub turn: Turns,
 }
 
 impl Doubts {
@@ -58,7 +58,7 @@ impl Doubts {
             documents: documents.clone(),
             revisions: revisions.clone(),
             cache: Mutex::default(),
-            turn: Semaphore::new(1),
+            turn: Turns::new(1),
         }
     }
 

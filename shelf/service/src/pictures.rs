@@ -20,10 +20,10 @@ use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
 use rebound_shelf::geometry::Area;
 use rebound_shelf::visit::Confirmed;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::catalogues::Catalogues;
+use crate::turns::Locks;
 
 mod choice;
 mod taught;
@@ -185,7 +185,7 @@ pub struct Pictures {
     catalogues: Catalogues,
     taught: taught::Taught,
     /// Held while an answer and what it teaches are written, so that both follow the same answer.
-    pub teaching: Arc<Mutex<()>>,
+    pub teaching: Locks,
 }
 
 impl Pictures {
@@ -194,7 +194,7 @@ impl Pictures {
             documents: documents.clone(),
             catalogues: catalogues.clone(),
             taught: Arc::default(),
-            teaching: Arc::default(),
+            teaching: Locks::default(),
         }
     }
 
@@ -280,7 +280,7 @@ impl Pictures {
 
     /// Learns these packs, and no longer what they were called before. Safe to repeat.
     pub async fn name_packs(&self, by: &Caller, new: &[Learnt]) -> Result<(), NodeError> {
-        let _turn = self.teaching.lock().await;
+        let _turn = self.teaching.lock(&by.environment).await;
         let mut earlier = self.all_learnt(&by.environment).await?;
         earlier.retain(|one| {
             new.iter()

@@ -104,9 +104,9 @@ impl Reports {
         let visit = VisitRef::Id(id.to_owned());
         let view = self.documents.read(environment, GetVisit { visit }).await?;
         let made = self.current(environment, &view, false).await?;
-        let (revisions, environment) = (self.revisions.clone(), environment.to_owned());
-        let parse = move || revisions.parse(&environment, &view.row.id, &made);
-        Ok(Findings::of(&self.threads.in_turn(parse).await??))
+        let (revisions, owner) = (self.revisions.clone(), environment.to_owned());
+        let parse = move || revisions.parse(&owner, &view.row.id, &made);
+        Ok(Findings::of(&self.threads.in_turn(environment, parse).await??))
     }
 
     /// What the newest stored report says, for one whose note lacks that. `None` if it cannot be read.
@@ -117,7 +117,7 @@ impl Reports {
             let report: Report = serde_json::from_slice(&unpack(&content).ok()?).ok()?;
             Some(Findings::of(&report))
         };
-        self.threads.in_turn(parse).await.ok()?
+        self.threads.in_turn(environment, parse).await.ok()?
     }
 
     /// Does the work of [`Self::current`].
@@ -240,7 +240,7 @@ impl Reports {
             ids.name(&mut report);
             VisitPacks { report, packs, index }
         };
-        Ok(self.threads.in_turn(compute).await?)
+        Ok(self.threads.in_turn(environment, compute).await?)
     }
 
     /// The report of the store's visit before this one, without the sections of visits that were moved or deleted.
@@ -293,7 +293,7 @@ impl Reports {
             let content = zstd::bulk::compress(&made.json, LEVEL).map_err(|_| RequestError::Unknown)?;
             Ok::<_, NodeError>((report, made, content))
         };
-        let (mut report, made, content) = self.threads.in_turn(pack).await??;
+        let (mut report, made, content) = self.threads.in_turn(environment, pack).await??;
         let (catalogue, findings) = (report.catalogue, Some(Findings::of(&report)));
         let finish = Finish {
             basis: view.covers,

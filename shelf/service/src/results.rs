@@ -9,7 +9,7 @@ use rebound_service::backend::{NodeError, PhotoList, ResultsPage};
 use rebound_service::documents::DocumentStore;
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Confirmed, Outcome, Photo};
-use rebound_text::hide_signature;
+use rebound_text::photo_uri;
 
 /// How many jobs are read at once. Such reads share one question to the majority.
 const JOBS_AT_ONCE: usize = 16;
@@ -130,11 +130,7 @@ fn photo(job: JobId, task: u64, uri: &str, outcome: Outcome) -> Photo {
     Photo {
         job: job.0,
         task,
-        uri: hide_signature(uri)
-            .split('?')
-            .next()
-            .unwrap_or_default()
-            .to_owned(),
+        uri: photo_uri(uri),
         outcome,
     }
 }

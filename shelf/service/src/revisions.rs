@@ -59,9 +59,9 @@ impl Revisions {
     /// Like [`Self::get`], and parses the report on another thread.
     pub async fn report(&self, environment: &str, visit: &str, revision: u64) -> Result<Report, NodeError> {
         let made = self.get(environment, visit, revision).await?;
-        let (revisions, environment, visit) = (self.clone(), environment.to_owned(), visit.to_owned());
-        let parse = move || revisions.parse(&environment, &visit, &made);
-        self.threads.in_turn(parse).await?
+        let (revisions, owner, visit) = (self.clone(), environment.to_owned(), visit.to_owned());
+        let parse = move || revisions.parse(&owner, &visit, &made);
+        self.threads.in_turn(environment, parse).await?
     }
 
     pub fn parse(&self, environment: &str, visit: &str, made: &Made) -> Result<Report, NodeError> {
@@ -77,16 +77,16 @@ impl Revisions {
         made: Made,
         language: Language,
     ) -> Result<Made, NodeError> {
-        let (revisions, environment, visit) = (self.clone(), environment.to_owned(), visit.to_owned());
+        let (revisions, owner, visit) = (self.clone(), environment.to_owned(), visit.to_owned());
         let translate = move || {
-            let mut report = revisions.parse(&environment, &visit, &made)?;
+            let mut report = revisions.parse(&owner, &visit, &made)?;
             if report.language == language {
                 return Ok(made);
             }
             report.translate(language);
             Made::of(&report)
         };
-        self.threads.run(translate).await?
+        self.threads.in_turn(environment, translate).await?
     }
 
     /// Has the facts of an environment's new reports written soon.

@@ -4,19 +4,21 @@ use std::sync::Arc;
 
 use rebound_core::reply::RequestError;
 use rebound_service::backend::Host;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
+
+use crate::turns::Turns;
 
 /// Clones share the turns.
 #[derive(Clone)]
 pub struct Threads {
     host: Arc<dyn Host>,
     /// One for each processor.
-    turns: Arc<Semaphore>,
+    turns: Turns,
 }
 
 impl Threads {
     pub fn new(host: Arc<dyn Host>) -> Threads {
-        let turns = Arc::new(Semaphore::new(host.processors()));
+        let turns = Turns::new(host.processors());
         Threads { host, turns }
     }
 
@@ -33,10 +35,11 @@ impl Threads {
     /// Like [`Self::run`], but waits until a processor is free.
     pub async fn in_turn<T: Send + 'static>(
         &self,
+        environment: &str,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, RequestError> {
         // The work holds the turn, or callers who leave and ask again would pile it up.
-        let turn = self.turns.clone().acquire_owned().await;
+        let turn = self.turns.take(environment, 1).await;
         self.run(move || (work(), turn).0).await
     }
 }

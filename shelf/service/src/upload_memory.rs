@@ -1,21 +1,22 @@
 //! What the calls about uploads share in a server's memory.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rebound_core::types::JobId;
 use rebound_shelf::shelf::Fault;
-use tokio::sync::Semaphore;
+
+use crate::turns::Turns;
 
 /// How many bytes of photos are stripped and stored at once. Stripping needs as many again.
 pub(crate) const BUDGET_BYTES: u32 = 64 << 20;
 
 /// Bounds the memory for photos.
-pub(crate) struct StripBudget(pub(crate) Arc<Semaphore>);
+pub(crate) struct StripBudget(pub(crate) Turns);
 
 impl Default for StripBudget {
     fn default() -> StripBudget {
-        StripBudget(Arc::new(Semaphore::new(BUDGET_BYTES as usize)))
+        StripBudget(Turns::new(BUDGET_BYTES as usize))
     }
 }
 

@@ -13,7 +13,7 @@ use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::uploads::{
     Fate, NewPhoto, PHOTO_LABEL, RECEIPT_FIELD, UploadCommand, UploadedFile, VisitPhoto, check_id,
 };
-use rebound_core::state::visits::VisitRef;
+use rebound_core::state::visits::{REPLACES_LABEL, VisitRef};
 use rebound_proto::{UploadUri, v1};
 use rebound_service::authz::{ADMIN, OPERATE, READ, READ_REPORT, VISIT, allow};
 use rebound_service::backend::{Digest, Name, NodeError, Parts};
@@ -152,7 +152,6 @@ async fn add_once(
     }
     let send_again = || ApiError::unavailable("the photo was not stored safely in time; send it again");
     let mut request = v1::AddPhotosRequest {
-        replaces: photo.replaces.clone(),
         scene,
         ..Default::default()
     };
@@ -176,6 +175,11 @@ async fn add_once(
     let mut open: Open = job_of_visit(view, request)?;
     open.name.clone_from(&photo.id);
     open.labels.push((PHOTO_LABEL.to_owned(), photo.id.clone()));
+    // This is a photo's id, and must not be shortened as a URI is.
+    if !photo.replaces.is_empty() {
+        open.labels
+            .push((REPLACES_LABEL.to_owned(), photo.replaces.clone()));
+    }
     open.labels.sort();
     open.photo = Some(Box::new(photo));
     match open_job(service, call, timeout_us, None, open).await {

@@ -34,6 +34,13 @@ impl Report {
         self.retakes.sort_by_key(|retake| retake.answer.is_some());
     }
 
+    /// True if an action, a retake or a question of the report has this id.
+    pub fn asks(&self, id: &str) -> bool {
+        self.actions.iter().any(|one| one.id == id)
+            || self.retakes.iter().any(|one| one.id == id)
+            || self.questions.iter().any(|one| one.id == id)
+    }
+
     /// Gives the report another store. Its findings stay those by the rules of the first one.
     pub fn move_to(&mut self, number: &str, catalogue: &Catalogue) {
         let store = findings::store(number, catalogue);

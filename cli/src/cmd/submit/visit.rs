@@ -66,7 +66,7 @@ pub fn label(key: &str, value: &str) -> Result<Label, Failure> {
 
 /// The label of a job whose photos replace this earlier photo.
 pub fn replaces(photo: &str) -> Result<Label, Failure> {
-    label(REPLACES_LABEL, short_name(photo, NAME_BYTES_MAX))
+    label(REPLACES_LABEL, &short_name(photo, NAME_BYTES_MAX))
 }
 
 /// Parses a date on the command line.

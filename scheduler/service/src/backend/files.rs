@@ -7,12 +7,13 @@ use std::{fmt, io};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use rebound_core::query::ListKeptUploads;
 use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::{Fate, UploadId, UploadedFile};
 use rebound_core::types::{Caller, ReplicaId, Time};
 use rebound_proto::v1;
+use rebound_text::{Keep, path_segment};
 use ring::digest::{Context, SHA256};
 
 use super::node::NodeError;
@@ -26,8 +27,6 @@ pub const DIGESTS_MAX: usize = 1_000;
 pub const UPLOADS_FOLDER: &str = "~uploads";
 /// Uploaded photos are spread evenly over this many subfolders, so that they can be listed in parts.
 pub const SHARDS: u32 = 64;
-/// The characters of an environment's name that are escaped in paths. So no name leads out of its folder.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// The content of a file, part by part. The file is whole only if the stream ends without an error.
 pub type Parts = BoxStream<'static, Result<Bytes, FileError>>;
@@ -294,7 +293,7 @@ impl Name {
     /// `~uploads/SHARD/ENVIRONMENT/UPLOAD-DIGEST`.
     pub fn path(&self) -> String {
         let folder = Name::folder(self.upload.map(|id| id.nonce % SHARDS));
-        let environment = utf8_percent_encode(&self.environment, ESCAPED);
+        let environment = path_segment(&self.environment, Keep::Plain);
         format!("{folder}{environment}/{}", self.key())
     }
 

@@ -42,9 +42,9 @@ impl Facts {
         date: Date,
         only: Option<&[DrawId]>,
     ) -> Result<bool, ApiError> {
-        let turn = Arc::new(self.cutting.clone().acquire_owned().await);
+        let turn = Arc::new(self.cutting.take(environment, 1).await);
         let (mut ids, mut photos) = (Vec::new(), BTreeMap::<(String, u64), Vec<Area>>::new());
-        let writing = self.writing.lock().await;
+        let writing = self.writing.lock(environment).await;
         self.edit_sample(environment, date, |sample, _| {
             let due = sample
                 .draws
@@ -87,7 +87,7 @@ impl Facts {
                         .filter_map(|area| Some((area, cut_out(photo.as_ref()?, area)?))),
                 )
             };
-            for (area, bytes) in self.threads.in_turn(work).await? {
+            for (area, bytes) in self.threads.in_turn(environment, work).await? {
                 match self.put(environment, File { visits: 0, bytes }).await {
                     Ok(stored) => digests.insert((job, area), stored.digest),
                     Err(why) => {
@@ -97,7 +97,7 @@ impl Facts {
                 };
             }
         }
-        let _writing = self.writing.lock().await;
+        let _writing = self.writing.lock(environment).await;
         self.edit_sample(environment, date, |sample, _| {
             let mut has_progress = false;
             for draw in sample
@@ -162,7 +162,7 @@ impl Facts {
         if !drawn.draws.iter().any(is_meant) {
             return Ok(());
         }
-        let _writing = self.writing.lock().await;
+        let _writing = self.writing.lock(environment).await;
         self.edit_sample(environment, date, |sample, _| {
             sample
                 .draws

@@ -108,7 +108,7 @@ impl Facts {
     /// Forgets the days before `oldest`, and closes those that have ended and changed. That writes whole days, so it
     /// is done only every [`ALL_EVERY`].
     async fn close_days(&self, environment: &str, oldest: Date, today: Date) -> Result<(), ApiError> {
-        let _writing = self.writing.lock().await;
+        let _writing = self.writing.lock(environment).await;
         let mut days = self.days(environment).await?;
         for (date, day) in days.iter_mut().filter(|(_, day)| !day.to_remove.is_empty()) {
             self.remove(environment, *date, &[]).await?;
@@ -158,7 +158,7 @@ impl Facts {
     }
 
     async fn take_in(&self, reports: &Reports, environment: &str, oldest: Date) -> Result<(), ApiError> {
-        let _writing = self.writing.lock().await;
+        let _writing = self.writing.lock(environment).await;
         let (backlog, mut known) = (self.backlog(environment).await?, None);
         for (date, visits) in &backlog.deleted {
             self.remove(environment, *date, visits).await?;

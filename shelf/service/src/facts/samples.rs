@@ -141,7 +141,7 @@ impl Facts {
         batches_max: u32,
     ) -> Result<(), ApiError> {
         // No revision may be taken in between reading a visit and recording its draws.
-        let _writing = self.writing.lock().await;
+        let _writing = self.writing.lock(environment).await;
         let day = self.day(environment, date).await?;
         let StoredSample { frame, batches, .. } = day.sample.clone().unwrap_or_default();
         if !day.has_changed_since_draw() || batches >= batches_max {
@@ -229,7 +229,7 @@ impl Facts {
         let listed = day.sample.clone().unwrap_or_default();
         if date < first_reviewable(today) {
             if listed.frame.is_some() || listed.has_crops {
-                let _writing = self.writing.lock().await;
+                let _writing = self.writing.lock(environment).await;
                 self.edit_sample(environment, date, |sample, listed| {
                     (listed.frame, listed.batches) = (None, BATCHES_MAX);
                     sample

@@ -48,7 +48,7 @@ impl Facts {
             let bad = self.unsummed.lock().await.remove(environment).unwrap_or_default();
             let today = self.today().await?;
             // Days that are being merged are about to change.
-            let _writing = self.writing.lock().await;
+            let _writing = self.writing.lock(environment).await;
             let days = self.days(environment).await?;
             queue.extend(Span::due(&days, today, &bad));
         }
@@ -62,7 +62,7 @@ impl Facts {
             sleep((began.elapsed() * PAUSE_PER_WORK).min(PAUSE_MAX)).await;
             files.push(stored?);
         }
-        let _writing = self.writing.lock().await;
+        let _writing = self.writing.lock(environment).await;
         let date = span.listed_on();
         let mut day = self.day(environment, date).await?;
         span.list(&mut day, files);

@@ -58,7 +58,9 @@ impl Galleries {
         pictures: usize,
     ) -> Result<Vec<v1::GalleryPicture>, NodeError> {
         let index = self.catalogues.newest_index(environment).await?;
-        let names = self.threads.in_turn(move || names(index.catalogue(), pictures));
+        let names = self
+            .threads
+            .in_turn(environment, move || names(index.catalogue(), pictures));
         Ok(names.await?)
     }
 }

@@ -57,7 +57,7 @@ pub(super) async fn next_draws(
     }
     let mut open = Vec::<DrawId>::new();
     if let Some(span) = scan.periods(&days).pop() {
-        let turn = Arc::new(turn(facts).await?);
+        let turn = Arc::new(turn(facts, environment).await?);
         open = facts.census(environment, &span, &turn, |_| true).await?.open();
     }
     let (next, mut draws) = (&open[..open.len().min(DRAWS_MAX)], Vec::<Draw>::new());
@@ -107,7 +107,7 @@ pub(super) async fn answer_draw(
         call.actor(),
         service.host.wall_us(),
     );
-    let _writing = facts.writing.lock().await;
+    let _writing = facts.writing.lock(environment).await;
     let edit = facts.edit_sample(environment, id.day, |sample, _| -> Result<(), ApiError> {
         let draw = sample
             .draws

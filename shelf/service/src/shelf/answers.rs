@@ -1,6 +1,7 @@
 //! The call that stores what a rep answers, and learns from the pack that she confirms.
 
 use futures_util::StreamExt as _;
+use rebound_core::limits::URI_BYTES_MAX;
 use rebound_core::query::VisitView;
 use rebound_core::reply::CommandError;
 use rebound_core::state::visits::{ANSWERS, ASKED};
@@ -22,6 +23,11 @@ use crate::service::ShelfService;
 
 /// Longest remark of a rep, in bytes.
 const NOTE_BYTES_MAX: usize = 1_000;
+/// Longest id, in bytes. That of a retake has the photo's URI.
+const ID_BYTES_MAX: usize = URI_BYTES_MAX + 64;
+/// Most answers in one list of a visit, and most bytes of their ids and notes. Each answer writes the whole list.
+const ANSWERS_MAX: usize = 2_000;
+const LIST_BYTES_MAX: usize = 128 << 10;
 /// Largest crop that comes with an answer, in bytes.
 const CROP_BYTES_MAX: usize = 1 << 20;
 
@@ -36,18 +42,15 @@ pub(super) async fn answer(
     let visit = reference(request.visit.clone(), request.by_id);
     let view = service.visit(call, request.timeout_us, visit).await?;
     let (visit, id) = (&view.row.id, &request.action);
-    let mut stored = None;
-    if !request.crop.is_empty() {
-        let name = Name::new(environment, Digest::of(&request.crop))?;
-        let content = futures_util::stream::iter([Ok(request.crop.clone())]).boxed();
-        service.files.put_for_client(&name, content).await?;
-        stored = Some(name.digest.to_string());
-    }
-    let report = match verdict {
+    let mut report = match verdict {
         Verdict::Yes | Verdict::No => Some(seen_report(service, environment, &view, &request).await?),
         _ => None,
     };
     let place = (request.place > 0).then_some(request.place);
+    // A `yes` without a place means the same in every revision.
+    if verdict == Verdict::Yes && place.is_none() && !report.as_ref().is_some_and(|seen| seen.asks(id)) {
+        report = Box::pin(revision_asking(service, environment, &view, id)).await?;
+    }
     let checked = Answer::checked(id, verdict, place, report.as_ref());
     // Nobody has asked, so she denies a product that counts as present.
     if let (Err(BadAnswer::NoSuchQuestion(_)), Verdict::No, Some(sku)) =
@@ -67,9 +70,17 @@ pub(super) async fn answer(
     answer.note.clone_from(&request.note);
     let mut questions = report.iter().flat_map(|report| &report.questions);
     let Some(question) = questions.find(|question| question.id == *id) else {
+        Box::pin(check_action(service, environment, &view, &answer)).await?;
         add_answer(documents, &by, ANSWERS, &view, &answer).await?;
         return Ok(v1::AnswerReply::default());
     };
+    let mut stored = None;
+    if !request.crop.is_empty() {
+        let name = Name::new(environment, Digest::of(&request.crop))?;
+        let content = futures_util::stream::iter([Ok(request.crop.clone())]).boxed();
+        service.files.put_for_client(&name, content).await?;
+        stored = Some(name.digest.to_string());
+    }
     let (mut new, mut correction) = (None, None);
     if let Some(pack) = answer.confirmed.clone() {
         // A rep's word reaches the gallery of all only once it is approved.
@@ -80,8 +91,9 @@ pub(super) async fn answer(
         }
     }
     let pictures = &service.pictures;
-    let _turn = pictures.teaching.lock().await;
+    let _turn = pictures.teaching.lock(&by.environment).await;
     let (_, before) = read_list(documents, environment, ASKED, visit).await?;
+    check_room(&before.answers, &answer)?;
     check_answer(call, &before, &answer)?;
     let all = add_answer(documents, &by, ASKED, &view, &answer).await?;
     pictures.learn(&by, visit, &question.sku, new.as_ref()).await?;
@@ -105,6 +117,12 @@ fn checked_verdict(wire: &v1::AnswerRequest) -> Result<Verdict, CommandError> {
     let verdict = Verdict::named(&wire.verdict);
     let verdict =
         verdict.ok_or_else(|| invalid("verdict", "must be done, not-possible, wrong, yes or no"))?;
+    if wire.action.len() > ID_BYTES_MAX {
+        return Err(invalid(
+            "action",
+            format!("must have at most {ID_BYTES_MAX} bytes"),
+        ));
+    }
     if wire.note.len() > NOTE_BYTES_MAX {
         return Err(invalid(
             "note",
@@ -122,6 +140,69 @@ fn checked_verdict(wire: &v1::AnswerRequest) -> Result<Verdict, CommandError> {
         }
     }
     Ok(verdict)
+}
+
+/// Refuses an answer to an action or a retake that no report of the visit has.
+async fn check_action(
+    service: &ShelfService,
+    environment: &str,
+    view: &VisitView,
+    answer: &Answer,
+) -> Result<(), NodeError> {
+    let (visit, id) = (&view.row.id, &answer.action);
+    let (_, said) = read_list(&service.documents, environment, ANSWERS, visit).await?;
+    check_room(&said.answers, answer)?;
+    if said.answers.iter().any(|one| one.action == *id)
+        || revision_asking(service, environment, view, id).await?.is_some()
+    {
+        return Ok(());
+    }
+    let current = service.reports.current(environment, view, false).await?;
+    if service.revisions.parse(environment, visit, &current)?.asks(id) {
+        return Ok(());
+    }
+    Err(invalid(
+        "action",
+        "no report of the visit has an action or a retake with this id",
+    )
+    .into())
+}
+
+/// The newest kept revision that has this id. A phone may send its answer long after the rep gave it.
+async fn revision_asking(
+    service: &ShelfService,
+    environment: &str,
+    view: &VisitView,
+    id: &str,
+) -> Result<Option<Report>, NodeError> {
+    for revision in (1..=view.row.report).rev().take(view.reported.len()) {
+        match service
+            .revisions
+            .report(environment, &view.row.id, revision)
+            .await
+        {
+            Ok(report) if report.asks(id) => return Ok(Some(report)),
+            Ok(_) | Err(NodeError::Unreadable(_)) => {}
+            Err(why) if matches!(why.rejection(), Some(CommandError::Missing { .. })) => {}
+            Err(why) => return Err(why),
+        }
+    }
+    Ok(None)
+}
+
+/// Refuses an answer with which a list would grow beyond its limits.
+fn check_room(list: &[Answer], new: &Answer) -> Result<(), CommandError> {
+    let bytes = |one: &Answer| one.action.len() + one.note.len();
+    let grows = !list
+        .iter()
+        .any(|one| one.action == new.action && bytes(one) >= bytes(new));
+    let all = || list.iter().filter(|one| one.action != new.action).chain([new]);
+    if grows && (all().count() > ANSWERS_MAX || all().map(bytes).sum::<usize>() > LIST_BYTES_MAX) {
+        let why =
+            format!("takes at most {ANSWERS_MAX} answers, with {LIST_BYTES_MAX} bytes of ids and notes");
+        return Err(invalid("visit", why));
+    }
+    Ok(())
 }
 
 /// The report in which the rep saw a question. The stored one comes first: a new one may have other places.
@@ -158,4 +239,23 @@ fn rejected(bad: BadAnswer) -> CommandError {
         _ => "place",
     };
     invalid(field, bad.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_list_takes_only_answers_that_do_not_make_it_longer() {
+        for (count, note_bytes) in [(ANSWERS_MAX, 0), (LIST_BYTES_MAX / 1_000, 991)] {
+            let answer = |number: usize| Answer {
+                note: "x".repeat(note_bytes),
+                ..Answer::not_here(&format!("{number:04}"))
+            };
+            let list: Vec<Answer> = (0..count).map(answer).collect();
+            assert!(check_room(&list[1..], &answer(count)).is_ok());
+            assert!(check_room(&list, &answer(count)).is_err());
+            assert!(check_room(&list, &answer(0)).is_ok());
+        }
+    }
 }

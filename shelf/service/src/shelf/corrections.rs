@@ -74,7 +74,7 @@ pub(super) async fn correct(
         .renew_catalogue(environment, &view, is_new_product)
         .await?;
 
-    let _turn = service.pictures.teaching.lock().await;
+    let _turn = service.pictures.teaching.lock(&by.environment).await;
     let (_, said) = read_list(documents, environment, ASKED, visit).await?;
     check_room(&said, &new)?;
     check_rank(call, &said, &new)?;
@@ -129,7 +129,7 @@ pub(super) async fn approve_correction(
             one.approved_by = Some(by.actor.clone());
         }
     };
-    let _turn = service.pictures.teaching.lock().await;
+    let _turn = service.pictures.teaching.lock(&by.environment).await;
     let said = change_list(&service.documents, &by, ASKED, &view, approve).await?;
     let approved = said.corrections.iter().find(|one| one.id == id);
     let approved = approved.ok_or_else(|| missing(format!("such correction of visit {}", view.row.id)))?;
@@ -178,7 +178,7 @@ pub(super) async fn undo_correction(
     }
     let ids = [id.clone()];
     let Some(view) = view else {
-        let _turn = service.pictures.teaching.lock().await;
+        let _turn = service.pictures.teaching.lock(&by.environment).await;
         teach(
             &service.documents,
             &service.pictures,
@@ -195,7 +195,7 @@ pub(super) async fn undo_correction(
         .reports
         .renew_catalogue(&by.environment, &view, false)
         .await?;
-    let _turn = service.pictures.teaching.lock().await;
+    let _turn = service.pictures.teaching.lock(&by.environment).await;
     let (_, mut said) = read_list(&service.documents, &by.environment, ASKED, &visit).await?;
     let known = said.lessons();
     for Overruled { answer, taught_by } in remove(&mut said, &id) {

@@ -34,9 +34,9 @@ pub(super) async fn pack_groups(
         service.pictures.all_learnt(environment),
         service.catalogues.newest_index(environment)
     )?;
-    let _turn = service.doubts.turn.acquire().await;
+    let _turn = service.doubts.turn.take(environment, 1).await;
     let group = move || open_groups(&packs, learnt, index.catalogue(), limit);
-    Ok(service.threads.in_turn(group).await?)
+    Ok(service.threads.in_turn(environment, group).await?)
 }
 
 /// The groups that still need an answer. If a crop could not be cut out, the other packs of its group do again.

@@ -142,10 +142,7 @@ pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> R
         (ID_LABEL, id),
         (STORE_LABEL, record.store),
         (SCENE_LABEL, request.scene),
-        (
-            REPLACES_LABEL,
-            short_name(&request.replaces, NAME_BYTES_MAX).to_owned(),
-        ),
+        (REPLACES_LABEL, short_name(&request.replaces, NAME_BYTES_MAX)),
     ];
     for (key, value) in labels.into_iter().filter(|(_, value)| !value.is_empty()) {
         open.labels.retain(|(other, _)| other != key);

@@ -135,9 +135,8 @@ async fn strip_and_put(
     let share = service
         .strip_budget
         .0
-        .clone()
-        .acquire_many_owned(bytes.max(SHARE_BYTES_MIN));
-    let Ok(Ok(share)) = tokio::time::timeout(BUDGET_TIMEOUT, share).await else {
+        .take(call.environment(), bytes.max(SHARE_BYTES_MIN));
+    let Ok(share) = tokio::time::timeout(BUDGET_TIMEOUT, share).await else {
         return Err(ApiError::unavailable(
             "too many photos wait to be stored; send it again",
         ));

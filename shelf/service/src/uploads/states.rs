@@ -153,5 +153,5 @@ async fn judge(
         let seen = Recognised::parse(&result.output.plain()).map_err(|why| why.to_string())?;
         Ok(rebound_shelf::read::shelf(&seen, &index).faults)
     };
-    Ok(service.threads.in_turn(read).await?)
+    Ok(service.threads.in_turn(environment, read).await?)
 }
