@@ -1,8 +1,18 @@
 //! How much memory this process may use: the machine's, or less if a cgroup says so.
 //!
 //! The standard library does the same for processors, in `available_parallelism`.
+//!
+//! A server's imports and caches share a part of that memory. Start with [`Lease`].
 
 use std::path::{Path, PathBuf};
+
+mod budget;
+mod cache;
+mod meter;
+
+pub use budget::{Lease, Refusal};
+pub use cache::Cache;
+pub use meter::{Checked, Metered, checkpoint, is_leased, reserve, within};
 
 /// The files in which a cgroup of version 2 or 1 has a limit, in bytes.
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
@@ -18,6 +28,17 @@ pub struct Limit {
 /// All limits that hold for this process. Empty if the system says nothing.
 pub fn limits() -> Vec<Limit> {
     read_limits(|path| std::fs::read_to_string(path).unwrap_or_default())
+}
+
+/// The lowest of all [`limits`] and of those that `ulimit` sets, in bytes.
+fn lowest_limit() -> Option<u64> {
+    let own = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
+    let own = ["Max data size", "Max address space"].map(|name| field(&own, name));
+    limits()
+        .into_iter()
+        .map(|limit| limit.max)
+        .chain(own.into_iter().flatten())
+        .min()
 }
 
 /// `read` gives a file's text, which is empty if there is none.
