@@ -12,12 +12,13 @@ use std::process::ExitCode;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::program;
+use rebound_memory::Metered;
 
 use args::{Cli, Command};
 
 /// A busy server spends an eighth of its time in the system's allocator. See `docs/internals/decisions.md`.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Metered<mimalloc::MiMalloc> = Metered(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
     if cmd::check::is_asked() {

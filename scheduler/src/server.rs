@@ -493,6 +493,10 @@ fn abort_on_panic() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         before(info);
+        // Such work shares no state. A parser that panics on a damaged file fails only its request.
+        if rebound_memory::is_leased() {
+            return;
+        }
         tracing::error!(%info, "panic: this server ends");
         std::process::abort();
     }));

@@ -298,6 +298,19 @@ impl Catalogue {
         at.ok().map(|at| &self.stores[at])
     }
 
+    /// A store's number as the list of stores spells it: `S0001` for `s0001`. An unknown or ambiguous one stays as it is.
+    pub fn store_number<'a>(&'a self, number: &'a str) -> &'a str {
+        if number.trim().is_empty() || self.store(number).is_some() {
+            return number;
+        }
+        let key = loose(number);
+        let mut alike = self.stores.iter().filter(|one| loose(&one.store) == key);
+        match (alike.next(), alike.next()) {
+            (Some(only), None) => &only.store,
+            _ => number,
+        }
+    }
+
     /// The planogram with this name.
     pub fn planogram(&self, name: &str) -> Option<&Planogram> {
         let at = self
@@ -305,4 +318,11 @@ impl Catalogue {
             .binary_search_by(|planogram| planogram.name.as_str().cmp(name));
         at.ok().map(|at| &self.planograms[at])
     }
+}
+
+/// An identifier without what spreadsheets and people change: case, width, spaces around it and leading zeros.
+pub(crate) fn loose(number: &str) -> String {
+    rebound_text::narrow(number.trim())
+        .trim_start_matches('0')
+        .to_lowercase()
 }

@@ -9,6 +9,10 @@ use crate::catalogue::{
 };
 use crate::import::{Field, Kind, Warning};
 
+mod fields;
+
+use fields::Compared;
+
 /// Maximum number of examples in a [`Found`].
 const EXAMPLES_MAX: usize = 5;
 
@@ -22,6 +26,8 @@ pub struct Change {
     pub added: Found,
     pub removed: Found,
     pub changed: Found,
+    /// For each field: how many of the changed items differ in it.
+    pub changed_fields: BTreeMap<Field, usize>,
     /// For each field: the changed items that had a value in it, and have none now.
     pub emptied: BTreeMap<Field, Found>,
 }
@@ -182,52 +188,64 @@ fn rule_name(what: &str, scope: &Scope) -> String {
 
 /// Compares the old and the new version of one list; `None` if they are equal. `name` returns an item's key, and its
 /// name for people.
-fn compare<'a, T: PartialEq + Filled, K: Ord>(
+fn compare<'a, T: PartialEq + Filled + Compared, K: Ord>(
     list: Kind,
     old: &'a [T],
     new: &'a [T],
     name: impl Fn(&'a T) -> (K, String),
 ) -> Option<Change> {
-    let group = |items: &'a [T]| {
-        let mut groups: BTreeMap<K, Vec<&T>> = BTreeMap::new();
-        items
-            .iter()
-            .for_each(|item| groups.entry(name(item).0).or_default().push(item));
-        groups
+    if old == new {
+        return None;
+    }
+    let [old, new] = [old, new].map(|items| {
+        let mut keyed = Vec::from_iter(items.iter().map(|item| (name(item).0, item)));
+        keyed.sort_by(|one, other| one.0.cmp(&other.0));
+        keyed
+    });
+    rebound_memory::checkpoint();
+    let with_key = |all: &[(K, &'a T)], key: &K| -> Vec<&'a T> {
+        let rest = all[all.partition_point(|one| one.0 < *key)..].iter();
+        rest.take_while(|one| one.0 == *key).map(|one| one.1).collect()
     };
-    let (old, new) = (group(old), group(new));
-    let found = |items: Vec<&Vec<&'a T>>| Found {
-        count: items.len(),
-        examples: items
-            .iter()
-            .take(EXAMPLES_MAX)
-            .map(|items| name(items[0]).1)
-            .collect(),
+    let note = |found: &mut Found, item: &'a T| {
+        found.count += 1;
+        if found.examples.len() < EXAMPLES_MAX {
+            found.examples.push(name(item).1);
+        }
     };
-    let only = |here: &BTreeMap<K, Vec<&'a T>>, there: &BTreeMap<K, Vec<&'a T>>| {
-        let items = here.iter().filter(|(key, _)| !there.contains_key(key));
-        found(items.map(|(_, items)| items).collect())
+    let filled = |items: &[&T]| -> BTreeSet<Field> { items.iter().flat_map(|item| item.filled()).collect() };
+    let mut change = Change {
+        list,
+        before: 0,
+        added: Found::default(),
+        removed: Found::default(),
+        changed: Found::default(),
+        changed_fields: BTreeMap::new(),
+        emptied: BTreeMap::new(),
     };
-    let differs = |(key, items): &(&K, &Vec<&T>)| old.get(key).is_some_and(|old| old != *items);
-    let mut emptied: BTreeMap<Field, Vec<&Vec<&T>>> = BTreeMap::new();
-    for (key, items) in new.iter().filter(differs) {
-        let filled =
-            |items: &[&T]| -> BTreeSet<Field> { items.iter().flat_map(|item| item.filled()).collect() };
-        for field in filled(&old[key]).difference(&filled(items)) {
-            emptied.entry(*field).or_default().push(items);
+    for same in old.chunk_by(|one, other| one.0 == other.0) {
+        change.before += 1;
+        let (before, after) = (
+            Vec::from_iter(same.iter().map(|one| one.1)),
+            with_key(&new, &same[0].0),
+        );
+        if after.is_empty() {
+            note(&mut change.removed, before[0]);
+        } else if before != after {
+            note(&mut change.changed, after[0]);
+            for field in T::differences(&before, &after) {
+                *change.changed_fields.entry(field).or_default() += 1;
+            }
+            for field in filled(&before).difference(&filled(&after)) {
+                note(change.emptied.entry(*field).or_default(), after[0]);
+            }
         }
     }
-    let change = Change {
-        list,
-        emptied: emptied
-            .into_iter()
-            .map(|(field, items)| (field, found(items)))
-            .collect(),
-        before: old.len(),
-        added: only(&new, &old),
-        removed: only(&old, &new),
-        changed: found(new.iter().filter(differs).map(|(_, items)| items).collect()),
-    };
+    for same in new.chunk_by(|one, other| one.0 == other.0) {
+        if with_key(&old, &same[0].0).is_empty() {
+            note(&mut change.added, same[0].1);
+        }
+    }
     let count = change.added.count + change.removed.count + change.changed.count;
     (count > 0).then_some(change)
 }
@@ -275,6 +293,7 @@ mod tests {
             added: found(&["5 Skyr"]),
             removed: found(&["3 Milk", "4 Tofu"]),
             changed: found(&["1 Kefir 500 g"]),
+            changed_fields: BTreeMap::from([(Field::Name, 1)]),
             emptied: BTreeMap::new(),
         };
         assert!(!change.drops_most());
@@ -301,6 +320,7 @@ mod tests {
                 ..Catalogue::default()
             });
         let changes = between(&old, &new);
+        assert_eq!(changes[0].changed_fields, BTreeMap::from([(Field::To, 1)]));
         assert_eq!(
             (&changes[0].changed, &changes[0].removed),
             (&found(&["1 in store 7"]), &found(&[]))

@@ -147,6 +147,7 @@ pub struct BadRows {
 
 impl BadRows {
     fn add(&mut self, error: FileError) {
+        rebound_memory::checkpoint();
         self.count += 1;
         if self.errors.len() < BAD_ROWS_MAX {
             self.errors.push(error);

@@ -26,6 +26,8 @@ use std::io::{Read, Write};
 use flate2::Compression;
 use flate2::bufread::ZlibDecoder;
 use flate2::write::ZlibEncoder;
+use postcard::de_flavors::{Flavor, Slice};
+use rebound_memory::{Checked, checkpoint};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -181,6 +183,11 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
     if !is_valid(&catalogue) {
         return Err(Unpackable::Damaged("its lists are too long or not sorted".into()));
     }
+    // Lists double while they are read, and their spare room would count against the budget of memory.
+    catalogue.products.shrink_to_fit();
+    catalogue.must_stock.shrink_to_fit();
+    catalogue.prices.shrink_to_fit();
+    catalogue.displays.shrink_to_fit();
     Ok(catalogue)
 }
 
@@ -236,16 +243,45 @@ fn add_pictures(catalogue: &mut Catalogue, pictures: Vec<Vec<String>>) -> Result
 /// Reads the next frame, and advances `packed` past it.
 fn take_frame<T: DeserializeOwned>(packed: &mut &[u8]) -> Result<T, Unpackable> {
     let bytes = inflate(packed, UNPACKED_MAX)?;
-    match postcard::take_from_bytes(&bytes) {
+    let mut decoder = postcard::Deserializer::from_flavor(CheckedSlice(Slice::new(&bytes)));
+    let content = T::deserialize(&mut decoder);
+    match content.and_then(|content| decoder.finalize().map(|rest| (content, rest))) {
         Ok((content, [])) => Ok(content),
         Ok(_) => Err(Unpackable::Damaged("a list is longer than it says".into())),
         Err(error) => Err(Unpackable::Damaged(error.to_string())),
     }
 }
 
+/// Input for postcard with a checkpoint at each length and number: one byte may become an empty text of 24.
+struct CheckedSlice<'a>(Slice<'a>);
+
+impl<'a> Flavor<'a> for CheckedSlice<'a> {
+    type Remainder = &'a [u8];
+    type Source = &'a [u8];
+
+    fn pop(&mut self) -> postcard::Result<u8> {
+        checkpoint();
+        self.0.pop()
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.0.size_hint()
+    }
+
+    fn try_take_n(&mut self, count: usize) -> postcard::Result<&'a [u8]> {
+        self.0.try_take_n(count)
+    }
+
+    fn finalize(self) -> postcard::Result<&'a [u8]> {
+        self.0.finalize()
+    }
+}
+
 fn inflate(packed: &mut &[u8], max: u64) -> Result<Vec<u8>, Unpackable> {
     let mut bytes = Vec::new();
-    let read = ZlibDecoder::new(packed).take(max + 1).read_to_end(&mut bytes);
+    let read = Checked(ZlibDecoder::new(packed))
+        .take(max + 1)
+        .read_to_end(&mut bytes);
     match read {
         Ok(size) if size as u64 > max => Err(Unpackable::TooLarge),
         Ok(_) => Ok(bytes),

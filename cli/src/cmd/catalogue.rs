@@ -388,10 +388,13 @@ fn changes_table(changes: &[Change]) -> Table {
         ("REMOVED", Align::Right),
         ("CHANGED", Align::Right),
         ("FOR EXAMPLE", Align::Left),
+        ("CHANGED FIELDS", Align::Left),
     ]);
     for change in changes {
         let found = [&change.removed, &change.changed, &change.added];
         let example = found.into_iter().find_map(|found| found.examples.first());
+        let fields = change.changed_fields.iter();
+        let fields = Vec::from_iter(fields.map(|(field, count)| format!("{} ({count})", field.name())));
         table.row(&[
             change.list.name().to_owned(),
             change.before.to_string(),
@@ -399,6 +402,7 @@ fn changes_table(changes: &[Change]) -> Table {
             change.removed.count.to_string(),
             change.changed.count.to_string(),
             example.cloned().unwrap_or_default(),
+            fields.join(", "),
         ]);
     }
     table

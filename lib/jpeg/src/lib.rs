@@ -75,6 +75,15 @@ impl<'a> Jpeg<'a> {
         (self.info.width.into(), self.info.height.into())
     }
 
+    /// About how many bytes of memory decoding and turning the picture take.
+    pub fn memory(&self) -> u64 {
+        let pixels = u64::from(self.info.width) * u64::from(self.info.height);
+        // Unless it is sequential, a decoder keeps two bytes for each sample of the full size.
+        let is_sequential = self.info.coding_process == CodingProcess::DctSequential;
+        let kept = if is_sequential { 0 } else { 2 * pixels };
+        kept * self.info.pixel_format.pixel_bytes() as u64 + 8 * pixels.min(FULL_SIZE_PIXELS_MAX)
+    }
+
     /// The picture with its end marker, for any decoder. Some decoders would fill a missing part with grey.
     pub fn whole(&self) -> Result<Cow<'a, [u8]>, Error> {
         if self.bytes.ends_with(&END) {

@@ -18,6 +18,23 @@ pub enum Marks {
     Either(char),
 }
 
+/// Writes full-width digits, letters and signs, and the digits of Arabic, Persian, Hindi, Bengali and Thai, in ASCII.
+/// Unlike Unicode's NFKC, it makes no digits of `²` or `½`.
+pub fn narrow(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() {
+        return Cow::Borrowed(text);
+    }
+    let ascii = |c: char| match u32::from(c) {
+        code @ 0xff01..=0xff5e => char::from((code - 0xfee0) as u8),
+        code @ (0x660..=0x669 | 0x6f0..=0x6f9 | 0xe50..=0xe59) => char::from(b'0' + (code % 16) as u8),
+        code @ (0x966..=0x96f | 0x9e6..=0x9ef) => char::from(b'0' + (code % 16 - 6) as u8),
+        // The Arabic decimal mark.
+        0x66b => '.',
+        _ => c,
+    };
+    Cow::Owned(text.chars().map(ascii).collect())
+}
+
 /// Finds out what the marks in a number mean.
 pub fn marks(text: &str) -> Marks {
     let bare = text.trim_start_matches(['-', '+']);
@@ -87,7 +104,7 @@ pub fn short(text: Cow<'_, str>) -> Cow<'_, str> {
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
         let all = format!("{whole}{fraction}");
         return match exponent.parse::<i32>() {
-            Ok(exponent) if is_whole(&all) && exponent.abs() <= EXPONENT_MAX => {
+            Ok(exponent) if is_whole(&all) && (-EXPONENT_MAX..=EXPONENT_MAX).contains(&exponent) => {
                 let point = whole.len() as i32 + exponent;
                 let zeros = |count: i32| "0".repeat(count.max(0) as usize);
                 let padded = format!("{}{all}{}", zeros(1 - point), zeros(point - all.len() as i32));
@@ -129,6 +146,7 @@ mod tests {
             ("-12.0", "-12"),
             ("0.130", "0.130"),
             ("1.5E999", "1.5E999"),
+            ("1E-2147483648", "1E-2147483648"),
             ("free", "free"),
             ("Eden", "Eden"),
         ] {

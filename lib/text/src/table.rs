@@ -5,6 +5,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use csv::{ReaderBuilder, StringRecord, Trim};
+use rebound_memory::{Checked, reserve};
 
 use crate::error::FileError;
 use crate::number::{Marks, marks, plain, short};
@@ -18,6 +19,8 @@ const LINES_ABOVE_MAX: usize = 20;
 /// Maximum size of a header, in bytes. Without it, an unclosed `"` in a title would make the parser read the whole
 /// file.
 const HEADER_MAX: usize = 64 << 10;
+/// Bytes of memory that a caller may need for each byte of a row, if it splits the cells into words.
+const MEMORY_PER_BYTE: usize = 64;
 
 /// A table: its first row, and an iterator over the others. Skips rows whose cells are all empty.
 pub struct Table<'a> {
@@ -95,6 +98,7 @@ impl<'a> Table<'a> {
             place.set_line(*line);
             let mut record: StringRecord = cells.iter().map(|cell| cell.trim()).collect();
             record.set_position(Some(place));
+            reserve_for(&record);
             record
         });
         let written = rows.by_ref().filter(|cells| !cells.iter().all(str::is_empty));
@@ -211,6 +215,7 @@ impl<'a> Iterator for Table<'a> {
                     return Some(Err(FileError::whole(self.source.file, error.to_string(), fix)));
                 }
             };
+            reserve_for(&cells);
             if cells.iter().all(str::is_empty) {
                 continue;
             }
@@ -378,7 +383,7 @@ impl<'a> Source<'a> {
             let mut found = None;
             for cells in rows(self.text, self.separator).flatten() {
                 for cell in &cells {
-                    match (marks(cell), found) {
+                    match (marks(&crate::narrow(cell)), found) {
                         (Marks::Decimal(mark), None) => found = Some(mark),
                         (Marks::Decimal(mark), Some(other)) if mark != other => return None,
                         _ => {}
@@ -390,16 +395,20 @@ impl<'a> Source<'a> {
     }
 }
 
-fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
+fn reader(text: &str, separator: u8) -> csv::Reader<Checked<&[u8]>> {
     ReaderBuilder::new()
         .delimiter(separator)
         .has_headers(false)
         .flexible(true)
         .trim(Trim::All)
-        .from_reader(text.as_bytes())
+        .from_reader(Checked(text.as_bytes()))
 }
 
-fn rows(text: &str, separator: u8) -> csv::StringRecordsIntoIter<&[u8]> {
+fn reserve_for(row: &StringRecord) {
+    reserve(MEMORY_PER_BYTE * (row.as_slice().len() + row.len()));
+}
+
+fn rows(text: &str, separator: u8) -> csv::StringRecordsIntoIter<Checked<&[u8]>> {
     reader(text, separator).into_records()
 }
 

@@ -41,6 +41,11 @@ const CALLS_AT_ONCE: usize = 8;
 const BATCH: usize = 64;
 /// Maximum number of stored pictures that an import downloads, to compare them with its own.
 const COMPARED_MAX: usize = 2_000;
+/// Uploaded pictures are decoded side by side only as far as they fit into this many bytes.
+const DECODING_BYTES: usize = 64 << 20;
+/// Bytes of memory for a prepared picture that waits for the file store, and for what is remembered of each.
+const WAITING_BYTES: usize = 512 << 10;
+const REMEMBERED_BYTES: usize = 2 << 10;
 
 /// Why a picture cannot be used. The text follows the picture's name: `a.jpg` "does not exist".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -112,6 +117,28 @@ pub async fn add_uploaded<S: FileStore>(
     add_found(catalogue, found, files, is_dry, |_| ProgressBar::hidden()).await
 }
 
+/// About how many bytes of memory [`add_uploaded`] takes.
+pub fn memory_to_add(found: &FoundPictures) -> usize {
+    let sources: BTreeSet<&Source> = found.pictures.values().flatten().collect();
+    match sources.len() {
+        0 => 0,
+        count => {
+            largest_upload(&sources).max(DECODING_BYTES)
+                + count.min(LOADS_AT_ONCE + BATCH) * WAITING_BYTES
+                + count * REMEMBERED_BYTES
+        }
+    }
+}
+
+/// The most bytes of memory that one of the uploaded pictures takes.
+fn largest_upload(sources: &BTreeSet<&Source>) -> usize {
+    let all = sources.iter().map(|source| match source {
+        Source::Upload { bytes, .. } => prepare::memory(bytes),
+        Source::File(_) | Source::Url(_) => 0,
+    });
+    all.max().unwrap_or(0)
+}
+
 async fn add_found<S: FileStore>(
     catalogue: &mut Catalogue,
     mut found: FoundPictures,
@@ -158,7 +185,8 @@ async fn store<S: FileStore>(
 ) -> Result<(BTreeMap<Source, Result<Prepared, Unusable>>, usize), S::Error> {
     let web: Arc<LazyLock<_>> = Arc::new(LazyLock::new(Downloader::new));
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let processors = Arc::new(Semaphore::new(processors));
+    let fitting = DECODING_BYTES / largest_upload(&sources).max(1);
+    let processors = Arc::new(Semaphore::new(fitting.clamp(1, processors)));
     // Each picture has a task of its own, so that downloads go on during uploads.
     let tasks = sources.iter().copied().map(|source| {
         let task = tokio::spawn(load_one(source.clone(), web.clone(), processors.clone()));
@@ -261,7 +289,8 @@ async fn compare(catalogue: &mut Catalogue, read: Vec<Prepared>, store: &impl Fi
     let mut downloads = downloads.buffer_unordered(CALLS_AT_ONCE);
     while let Some((digest, bytes)) = downloads.next().await {
         // Workers report stored pictures that are missing or broken.
-        match bytes.map(|bytes| decode(&bytes?).ok()) {
+        let fits = |bytes: &Bytes| prepare::memory(bytes) <= DECODING_BYTES;
+        match bytes.map(|bytes| decode(&bytes.filter(fits)?).ok()) {
             Ok(Some(image)) => drop(known.insert((*digest).clone(), Signature::of(&image))),
             Ok(None) => {}
             // This is only a hint, and no reason to stop an import.

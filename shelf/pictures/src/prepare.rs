@@ -5,7 +5,7 @@ use std::io::Cursor;
 use image::codecs::jpeg::JpegEncoder;
 use image::imageops::FilterType;
 use image::metadata::Orientation;
-use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader, Rgb, RgbImage};
+use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader, Limits, Rgb, RgbImage};
 use rebound_jpeg::{FULL_SIZE_PIXELS_MAX, Jpeg, Upright};
 
 use crate::Unusable;
@@ -18,6 +18,8 @@ const SIDE_MIN: u32 = 8;
 const JPEG_PIXELS_MAX: u64 = 256_000_000;
 /// A picture that needs no change is stored as it is if it has at most this many bytes.
 const UNCHANGED_BYTES_MAX: usize = 256 << 10;
+/// Maximum number of bytes that a decoder takes besides the pixels, such as for a compressed colour profile.
+const DECODER_BYTES_MAX: u64 = 32 << 20;
 /// Quality of the JPEGs that we write, from 1 to 100.
 const QUALITY: u8 = 90;
 
@@ -125,10 +127,37 @@ fn open(bytes: &[u8]) -> Result<(Upright, bool), Unusable> {
     Ok((picture, is_plain && bytes.starts_with(&whole)))
 }
 
+fn reader(bytes: &[u8], format: ImageFormat) -> ImageReader<Cursor<&[u8]>> {
+    let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
+    let mut limits = Limits::no_limits();
+    limits.max_alloc = Some(DECODER_BYTES_MAX);
+    reader.limits(limits);
+    reader
+}
+
+/// About how many bytes of memory [`prepare`] takes, by the picture's header. What it refuses is not decoded.
+pub fn memory(bytes: &[u8]) -> usize {
+    let decoded = || -> Option<u64> {
+        let format = image::guess_format(bytes).ok()?;
+        let ((width, height), decoding) = if format == ImageFormat::Jpeg {
+            let jpeg = Jpeg::read(bytes).ok()?;
+            check_size(jpeg.size(), JPEG_PIXELS_MAX).ok()?;
+            (jpeg.size(), jpeg.memory())
+        } else {
+            let decoder = reader(bytes, format).into_decoder().ok()?;
+            let pixels = check_size(decoder.dimensions(), FULL_SIZE_PIXELS_MAX).ok()?;
+            // The pixels are copied to turn them, and to put them on white.
+            (decoder.dimensions(), 2 * decoder.total_bytes().max(4 * pixels))
+        };
+        // Shrinking goes through four floats for each pixel of a picture with one side at full length.
+        Some(decoding + 16 * u64::from(width.max(height)) * u64::from(width.min(height).min(SIDE_MAX)))
+    };
+    3 * bytes.len() + decoded().unwrap_or(0) as usize
+}
+
 fn open_full_size(bytes: &[u8], format: ImageFormat) -> Result<(Upright, bool), Unusable> {
     let damaged = |error: ImageError| Unusable(format!("is damaged: {}", error.to_string().trim()));
-    let reader = ImageReader::with_format(Cursor::new(bytes), format);
-    let mut decoder = reader.into_decoder().map_err(damaged)?;
+    let mut decoder = reader(bytes, format).into_decoder().map_err(damaged)?;
     check_size(decoder.dimensions(), FULL_SIZE_PIXELS_MAX)?;
     let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
     let mut image = DynamicImage::from_decoder(decoder).map_err(damaged)?;
@@ -233,6 +262,21 @@ mod tests {
         let (bytes, image) = prepare(whole[..whole.len() - 2].to_vec()).unwrap();
         assert_eq!(image, decode(&whole).unwrap());
         assert!(bytes.ends_with(&[0xff, 0xd9]));
+    }
+
+    #[test]
+    fn the_header_says_what_a_picture_costs() {
+        let mut bytes = jpeg(&halves(64, 64));
+        assert!(memory(&bytes) < 1 << 20);
+        let frame = bytes
+            .windows(2)
+            .position(|marker| marker == [0xff, 0xc0])
+            .unwrap();
+        bytes[frame + 5..frame + 9].copy_from_slice(&[0x3e, 0, 0x3e, 0]);
+        assert!((500_000_000..700_000_000).contains(&memory(&bytes)));
+        // The marker of a progressive JPEG.
+        bytes[frame + 1] = 0xc2;
+        assert!(memory(&bytes) > 2_000_000_000);
     }
 
     #[test]

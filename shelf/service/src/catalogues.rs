@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use rebound_core::state::visits::CATALOGUE;
+use rebound_memory::Lease;
 use rebound_service::backend::NodeError;
-use rebound_service::documents::{DocumentStore, missing};
+use rebound_service::documents::{DocumentStore, missing, unless_damaged};
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::pack::unpack;
 use rebound_shelf::read::Index;
 
-use crate::threads::Threads;
+use crate::threads::{Threads, overloaded};
 
 mod indexes;
 
@@ -32,11 +33,20 @@ impl Catalogues {
 
     /// A revision of the catalogue, if it is kept; revision 0 means the newest.
     pub async fn open(&self, environment: &str, revision: u64) -> Result<Option<Catalogue>, NodeError> {
+        let found = self.load(environment, revision).await?;
+        Ok(found.map(|(catalogue, _)| catalogue))
+    }
+
+    async fn load(&self, environment: &str, revision: u64) -> Result<Option<(Catalogue, Lease)>, NodeError> {
         let Some(found) = self.documents.open(environment, CATALOGUE, revision).await? else {
             return Ok(None);
         };
         let (revision, content) = (found.revision, found.content);
-        let read = self.threads.run(move || unpack(&content).map(Some)).await?;
+        let mut lease = Lease::new(environment);
+        lease.grow(content.len()).map_err(overloaded)?;
+        let read = self.threads.leased(lease, move || unpack(&content)).await?;
+        let (read, lease) = read.map_err(overloaded)?;
+        let read = read.map(|catalogue| Some((catalogue, lease)));
         self.documents.intact(environment, CATALOGUE, revision, read)
     }
 
@@ -56,6 +66,12 @@ impl Catalogues {
         self.index(environment, revision).await
     }
 
+    /// A store's number as the newest catalogue spells it.
+    pub async fn store_number(&self, environment: &str, number: &str) -> Result<String, NodeError> {
+        let index = unless_damaged(self.newest_index(environment).await)?;
+        Ok(index.catalogue().store_number(number).to_owned())
+    }
+
     /// Builds the index of a new catalogue in the background, so that the next report need not wait for it.
     pub fn prepare_soon(&self, environment: &str, revision: u64) {
         let (catalogues, environment) = (self.clone(), environment.to_owned());
@@ -66,9 +82,10 @@ impl Catalogues {
         });
     }
 
-    async fn prepare(&self, environment: &str, revision: u64) -> Result<Arc<Index>, NodeError> {
-        let found = self.open(environment, revision).await?;
-        let catalogue = found.ok_or_else(|| missing(format!("catalogue {revision}")))?;
-        Ok(Arc::new(self.threads.run(move || Index::new(catalogue)).await?))
+    async fn prepare(&self, environment: &str, revision: u64) -> Result<(Index, Lease), NodeError> {
+        let found = self.load(environment, revision).await?;
+        let (catalogue, lease) = found.ok_or_else(|| missing(format!("catalogue {revision}")))?;
+        let built = self.threads.leased(lease, move || Index::new(catalogue)).await?;
+        Ok(built.map_err(overloaded)?)
     }
 }

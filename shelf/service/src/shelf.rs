@@ -9,6 +9,7 @@ use rebound_core::reply::CommandError;
 use rebound_core::state::Document;
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Time;
+use rebound_memory::{Lease, Refusal};
 use rebound_proto::v1;
 use rebound_service::authz::{OPERATE, READ, READ_REPORT, READ_VISIT, SUBMIT, VISIT, allow};
 use rebound_service::backend::{Consistency, NodeError};
@@ -21,6 +22,7 @@ use rebound_shelf::report::Language;
 use crate::pictures::Learnt;
 use crate::revisions::Made;
 use crate::service::ShelfService;
+use crate::threads::overloaded;
 
 mod answers;
 mod corrections;
@@ -94,7 +96,7 @@ async fn write_catalogue(
 ) -> Result<v1::WriteCatalogueReply, ApiError> {
     let is_last = request.last;
     if is_last {
-        let catalogue = check_catalogue(service, call, &request).await?;
+        let (catalogue, _lease) = check_catalogue(service, call, &request).await?;
         if let Some(revision) = keep_pack_shots(service, call, &request, catalogue).await? {
             let upload = request.upload;
             return Ok(v1::WriteCatalogueReply { upload, revision });
@@ -129,7 +131,7 @@ async fn check_catalogue(
     service: &ShelfService,
     call: &CallContext,
     last: &v1::WriteCatalogueRequest,
-) -> Result<Catalogue, ApiError> {
+) -> Result<(Catalogue, Lease), ApiError> {
     let mut content = Vec::new();
     if last.part > 0 {
         let query = GetUpload {
@@ -145,8 +147,16 @@ async fn check_catalogue(
             .content;
     }
     content.extend_from_slice(&last.content);
-    let checked = service.threads.run(move || unpack(&content)).await?;
-    checked.map_err(|why| ApiError::invalid("content", format!("is not a catalogue: {why}")))
+    let refused = |why: Refusal| match why {
+        Refusal::TooLarge(_) => ApiError::invalid("content", format!("is too large: {why}")),
+        Refusal::Busy | Refusal::Abandoned => overloaded(why).into(),
+    };
+    let mut lease = Lease::new(call.environment());
+    lease.grow(content.capacity()).map_err(refused)?;
+    let checked = service.threads.leased(lease, move || unpack(&content)).await?;
+    let (checked, lease) = checked.map_err(refused)?;
+    let checked = checked.map_err(|why| ApiError::invalid("content", format!("is not a catalogue: {why}")));
+    Ok((checked?, lease))
 }
 
 /// A program that knows no pictures writes a catalogue without them, and its note does not count them. Writes such a

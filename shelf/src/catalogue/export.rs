@@ -167,7 +167,7 @@ fn rule(scope: &Scope, own: impl IntoIterator<Item = String>, period: Period) ->
 fn file(name: &str, header: &[Field], rows: impl Iterator<Item = Vec<String>>) -> File {
     let header = header.iter().map(|field| field.name().to_owned()).collect();
     let mut bytes = Vec::new();
-    let mut writer = csv::Writer::from_writer(&mut bytes);
+    let mut writer = csv::Writer::from_writer(rebound_memory::Checked(&mut bytes));
     for row in [header].into_iter().chain(rows) {
         let written = writer.write_record(row.into_iter().map(as_text));
         written.expect("each row has the header's columns, and writing to memory does not fail");

@@ -4,7 +4,7 @@
 
 use jiff::civil::Date;
 use rebound_text::error::FileError;
-use rebound_text::{Row, loose_name, plain_name};
+use rebound_text::{Row, loose_name, narrow, plain_name};
 
 use super::columns::Columns;
 use super::conventions::Conventions;
@@ -15,10 +15,12 @@ use super::words::{Field, SCOPE_FIELDS};
 use crate::catalogue::{Period, Scope};
 use crate::price::Price;
 
+mod codes;
+
+pub use codes::is_placeholder;
+
 /// Maximum number of characters of the text in a cell.
 const TEXT_MAX: usize = 500;
-/// Maximum length of an identifier such as a SKU, in bytes.
-const CODE_MAX: usize = 50;
 /// Maximum number of texts in a cell that holds several.
 const TEXTS_MAX: usize = 1000;
 /// Smallest plausible width or height, in mm. Smaller numbers are usually in cm.
@@ -56,9 +58,16 @@ impl Cells<'_> {
         self.row.error(self.error_name(field), problem, fix)
     }
 
-    /// A name or other text, with single spaces and composed accents.
+    /// A name or other text, with single spaces and composed accents. Numbers, days and marks get ASCII digits.
     pub fn text(&self, field: Field) -> Result<String, FileError> {
-        self.checked(field, clean(self.raw(field)))
+        use Field::*;
+        let text = match field {
+            Gtin | Width | Height | Own | MustStock | MinFacings | Priority | From | To | Price
+            | MinPrice | MaxPrice | Tolerance | Currency | Bay | Shelf | Position | Facings | FacingShare
+            | Weight | Displays => clean(&narrow(self.raw(field))),
+            _ => clean(self.raw(field)),
+        };
+        self.checked(field, text)
     }
 
     fn checked(&self, field: Field, text: String) -> Result<String, FileError> {
@@ -103,88 +112,6 @@ impl Cells<'_> {
             return Err(self.error(field, "has too many texts", format!("write at most {TEXTS_MAX}")));
         }
         Ok(parts)
-    }
-
-    /// Reads an identifier, such as a product or store number. It may have letters and leading zeros.
-    pub fn code(&self, field: Field) -> Result<String, FileError> {
-        self.as_code(field, &self.text(field)?)
-    }
-
-    fn as_code(&self, field: Field, text: &str) -> Result<String, FileError> {
-        self.check_code(field, text)?;
-        if text.len() > CODE_MAX {
-            return Err(self.error(
-                field,
-                "is too long",
-                format!("write at most {CODE_MAX} characters"),
-            ));
-        }
-        // Programs that read numbers as decimals write 4711 as `4711.0`.
-        let whole = text.strip_suffix(".0").filter(|whole| is_digits(whole));
-        Ok(whole.unwrap_or(text).to_owned())
-    }
-
-    /// Refuses an identifier that a spreadsheet has converted to scientific notation or to a date.
-    fn check_code(&self, field: Field, text: &str) -> Result<(), FileError> {
-        let rounded = text.split_once(['E', 'e']).is_some_and(|(digits, exponent)| {
-            let digits = digits.replace([',', '.'], "");
-            let is_written = exponent.starts_with('+') || text.contains([',', '.']);
-            is_digits(&digits) && is_digits(exponent.trim_start_matches('+')) && is_written
-        });
-        if rounded {
-            let problem = format!("`{text}` is a number that a spreadsheet has shortened");
-            let fix = "format the column as text or as a number without decimals, and enter the whole number";
-            return Err(self.error(field, problem, fix));
-        }
-        let is_date = text.len() == 10 && text.as_bytes()[4] == b'-' && text.parse::<Date>().is_ok();
-        if is_date {
-            let problem = format!("`{text}` is a date, perhaps made by a spreadsheet");
-            return Err(self.error(
-                field,
-                problem,
-                "format the column as text, and enter the number again",
-            ));
-        }
-        Ok(())
-    }
-
-    /// The number under a barcode, in its form with 8, 13 or 14 digits; empty: not given.
-    pub fn gtin(&self) -> Result<String, FileError> {
-        let text = self.code(Field::Gtin)?.replace([' ', '-'], "");
-        let digits = text.trim_start_matches('0');
-        if !text.is_empty() && !is_digits(&text) || digits.len() > 14 {
-            let problem = format!("`{text}` is not the number of a barcode");
-            return Err(self.error(Field::Gtin, problem, "write 8 to 14 digits, or nothing"));
-        }
-        let digits = match check_digit(digits) {
-            Some(last) if self.conventions.lacks_check_digits => format!("{digits}{last}"),
-            _ => digits.to_owned(),
-        };
-        Ok(match digits.len() {
-            0 => String::new(),
-            1..=8 => format!("{digits:0>8}"),
-            length => format!("{digits:0>width$}", width = length.max(13)),
-        })
-    }
-
-    /// The product's number in the list of products, whether the row names it by SKU, barcode or name. If the list
-    /// lacks the product: the row's SKU, or its barcode number if it has no SKU.
-    pub fn product(&self) -> Result<String, FileError> {
-        let (sku, gtin) = (self.text(Field::Sku)?, self.gtin()?);
-        match (self.known.product(&sku), self.known.product_with_barcode(&gtin)) {
-            (Some(by_sku), Some(by_gtin)) if by_sku != by_gtin => {
-                let problem =
-                    format!("`{sku}` is product {by_sku}, but the barcode is that of product {by_gtin}");
-                let fix =
-                    "correct one of them, or mark the column with a retailer's own numbers as `ignored`";
-                Err(self.error(Field::Sku, problem, fix))
-            }
-            (Some(listed), _) | (None, Some(listed)) => Ok(listed.to_owned()),
-            (None, None) if sku.is_empty() && !gtin.is_empty() => {
-                Ok(self.known.product(&gtin).map_or(gtin, str::to_owned))
-            }
-            (None, None) => self.as_code(Field::Sku, &self.needed(Field::Sku)?),
-        }
     }
 
     /// Reads `text`, a cell or a part of it, as a number of at least 0; `None`: it is empty.
@@ -272,8 +199,12 @@ impl Cells<'_> {
     /// The size of a pack. A bare number gets the unit in the column's name.
     pub fn size(&self) -> Result<String, FileError> {
         let (text, unit) = (self.text(Field::Size)?, self.unit(Field::Size));
-        let is_bare = !unit.is_empty() && is_digits(&text.replace(['.', ','], ""));
-        Ok(if is_bare { format!("{text} {unit}") } else { text })
+        let is_bare = !unit.is_empty() && is_digits(&narrow(&text).replace(['.', ','], ""));
+        Ok(if is_bare {
+            format!("{} {unit}", narrow(&text))
+        } else {
+            text
+        })
     }
 
     /// Reads a price and the code of its currency, which may be in the cell, in a column of its own or in the column's
@@ -288,7 +219,7 @@ impl Cells<'_> {
         let text = self.text(Field::Price)?;
         let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
         Ok(match text.split_once(['-', '–']) {
-            Some((low, high)) if has_digit(low) && has_digit(high) => {
+            Some((low, high)) if has_digit(low) && has_digit(high) && Amount::of(&text).is_none() => {
                 [self.amount(Field::Price, low)?, self.amount(Field::Price, high)?]
             }
             _ => [self.price(Field::MinPrice)?, self.price(Field::MaxPrice)?],
@@ -468,7 +399,7 @@ impl Cells<'_> {
         if let Some(listed) = listed {
             return Ok(vec![listed]);
         }
-        self.check_code(Field::Store, text)?;
+        let text = self.plain_code(Field::Store, text)?;
         let parts = text
             .split([',', ';', '|'])
             .map(str::trim)

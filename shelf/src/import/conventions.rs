@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rebound_text::loose_name;
+use rebound_text::{loose_name, narrow};
 
 use super::Notes;
 use super::cells::{has_check_digit, is_digits, unquoted};
@@ -60,7 +60,7 @@ fn cells<'t>(table: &'t Table<'_>, field: Field) -> impl Iterator<Item = String>
         table
             .rows()
             .flatten()
-            .map(move |row| unquoted(row.get(at)).to_owned())
+            .map(move |row| narrow(unquoted(row.get(at))).into_owned())
     });
     cells.filter(|cell| !cell.is_empty())
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
+use rebound_memory::checkpoint;
 use rebound_text::error::FileError;
 
 use super::BadRows;
@@ -38,14 +39,16 @@ pub trait Entry: Clone + Debug + Ord {
 
 /// Sorts a list and merges its duplicates. Rows that contradict each other are all bad, because nothing says which is
 /// right.
-pub fn unique<T: Entry>(list: Vec<Listed<T>>, tables: &mut [Source], bad: &mut BadRows) -> Vec<T> {
-    let mut list: Vec<(T::Key, Listed<T>)> = list.into_iter().map(|row| (row.item.key(), row)).collect();
+pub fn unique<T: Entry>(mut list: Vec<Listed<T>>, tables: &mut [Source], bad: &mut BadRows) -> Vec<T> {
     // The sort is stable, so an error about conflicting rows names the earliest rows.
-    list.sort_by(|(a, one), (b, other)| (a, one.is_combined).cmp(&(b, other.is_combined)));
-    let mut items = Vec::new();
-    for same in list.chunk_by(|(a, _), (b, _)| a == b) {
-        let first = &same[0].1;
-        let others = same[1..].iter().map(|(_, row)| row);
+    list.sort_by_cached_key(|row| {
+        checkpoint();
+        (row.item.key(), row.is_combined)
+    });
+    let mut items = Vec::with_capacity(list.len());
+    for same in list.chunk_by(|one, other| one.item.key() == other.item.key()) {
+        checkpoint();
+        let (first, others) = (&same[0], same[1..].iter());
         let mut item = Some(first.item.clone());
         for other in others.take_while(|other| other.is_combined == first.is_combined) {
             let table = &tables[other.table];
@@ -63,7 +66,7 @@ pub fn unique<T: Entry>(list: Vec<Listed<T>>, tables: &mut [Source], bad: &mut B
         }
         items.extend(item);
     }
-    items.sort();
+    items.sort_unstable();
     items
 }
 

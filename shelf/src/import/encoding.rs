@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, WINDOWS_1252};
+use rebound_memory::reserve;
 use rebound_text::error::FileError;
 
 use super::{File, Notes};
@@ -22,10 +23,13 @@ const FOREIGN_RUN: usize = 4;
 /// If the text seems to be in another code page. The error suggests one, because only a person can tell.
 pub fn decode(file: &File, chosen: Option<&'static Encoding>) -> Result<(String, Notes), FileError> {
     let mut notes = Notes::default();
+    reserve(3 * file.bytes.len());
     let mut error = match rebound_text::text(&file.name, file.bytes.clone()) {
         Ok(text) => return Ok((text, notes)),
         Err(error) => error,
     };
+    // A byte may become three, and the text is copied.
+    reserve(6 * file.bytes.len());
     if let Some(encoding) = chosen.or_else(|| declared(&file.bytes)) {
         let text = encoding.decode_without_bom_handling_and_without_replacement(&file.bytes);
         let problem = format!("is neither Unicode nor {}", encoding.name());

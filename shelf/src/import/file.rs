@@ -1,6 +1,7 @@
 //! Turns the bytes of a file into tables, whatever program has saved it. Start with [`sheets`].
 
 use encoding_rs::Encoding;
+use rebound_memory::checkpoint;
 use rebound_text::error::FileError;
 use rebound_text::{Row, Table};
 
@@ -79,7 +80,7 @@ pub fn sheets(file: &File, encoding: Option<&'static Encoding>) -> Result<Vec<Sh
         FileError::whole(&file.name, problem, "save it as XLSX or CSV, without a password")
     })?;
     let is_alone = grids.len() == 1;
-    let sheets = grids.into_iter().map(|grid| Sheet {
+    let sheets = grids.into_iter().inspect(|_| checkpoint()).map(|grid| Sheet {
         name: if is_alone {
             file.name.clone()
         } else {

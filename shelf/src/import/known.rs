@@ -7,7 +7,7 @@ use super::cells::{check_digit, has_check_digit, is_digits};
 use super::columns::Columns;
 use super::vocabulary::announces_stores;
 use super::words::{Field, Kind};
-use crate::catalogue::{Product, Scope, Store};
+use crate::catalogue::{Product, Scope, Store, loose};
 use crate::changes::Filled;
 
 /// A barcode has at least this many digits besides leading zeros, if its check digit is to be added or dropped.
@@ -69,7 +69,7 @@ impl<'a> Known<'a> {
     /// The SKU of the product that a number, a barcode or a name stands for. `None` if it is unknown or ambiguous.
     pub fn product(&self, text: &str) -> Option<&'a str> {
         let found = self.skus.find(text);
-        let found = found.or_else(|| self.skus.find(&as_whole_number(text)?));
+        let found = found.or_else(|| self.skus.find(&as_whole_number(&rebound_text::narrow(text))?));
         found.or_else(|| self.product_names.find(text))
     }
 
@@ -288,6 +288,7 @@ impl<'a> Lookup<'a> {
     fn of(pairs: impl Iterator<Item = (&'a String, &'a String)>) -> Lookup<'a> {
         let mut found: BTreeMap<String, Option<&str>> = BTreeMap::new();
         for (key, number) in pairs {
+            rebound_memory::checkpoint();
             let entry = found.entry(loose(key)).or_insert(Some(number));
             *entry = entry.filter(|other| other == number);
         }
@@ -306,15 +307,9 @@ pub fn is_year(name: &str) -> bool {
 }
 
 /// The digits of a number that was formatted as an amount, such as `4711.0` or `4,711`.
-fn as_whole_number(text: &str) -> Option<String> {
+pub fn as_whole_number(text: &str) -> Option<String> {
     let whole = text.strip_suffix(".0").unwrap_or(text);
     let groups: Vec<&str> = whole.split([',', '.', ' ']).collect();
     let is_grouped = groups[1..].iter().all(|group| group.len() == 3);
     Some(groups.concat()).filter(|digits| is_grouped && is_digits(digits))
-}
-
-/// Normalises an identifier for matching: strips leading zeros and lowers the case. Spreadsheets and people change
-/// both.
-fn loose(number: &str) -> String {
-    number.trim_start_matches('0').to_lowercase()
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
+use rebound_memory::{checkpoint, reserve};
 use rebound_text::error::FileError;
 
 use super::cells::{Cells, Scopes};
@@ -60,6 +61,8 @@ pub struct Source {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Added {
     Plain,
+    /// A product with a placeholder for its SKU, which its barcode replaces.
+    ByBarcode,
     ForAllStores,
     /// See [`Scopes::Combined`].
     Combined,
@@ -82,7 +85,12 @@ impl Lists {
             bytes: cells.bytes(),
         };
         match kind {
-            Kind::Products => origin.push(&mut self.products, product(cells)?),
+            Kind::Products => {
+                origin.push(&mut self.products, product(cells)?);
+                if cells.has_placeholder_sku() {
+                    return Ok(Added::ByBarcode);
+                }
+            }
             Kind::Stores => {
                 let (store, planograms) = (store(cells)?, cells.texts(Field::Planogram)?);
                 let scope = Scope::Store(store.store.clone());
@@ -147,6 +155,7 @@ impl Lists {
 
     /// Adds a planogram that did not come from a table.
     pub fn add_planogram(&mut self, planogram: Planogram) {
+        reserve(planogram.places.len() * (planogram.name.len() + size_of::<Listed<(String, Place)>>()));
         self.places
             .extend(planogram.places.into_iter().map(|place| Listed {
                 item: (planogram.name.clone(), place),
@@ -284,6 +293,7 @@ impl Origin<'_> {
     }
 
     fn listed<T>(&mut self, item: T, is_combined: bool) -> Listed<T> {
+        checkpoint();
         *self.text += self.bytes;
         Listed {
             item,

@@ -145,7 +145,7 @@ impl Matrix {
     /// The value that a cell gives to the field [`Matrix::value`]. Empty: a mere mark, so the field keeps what the row
     /// says. `None`: the cell asks for nothing.
     pub fn read<'t>(&self, cells: &Cells<'_>, text: &'t str) -> Result<Option<&'t str>, FileError> {
-        let mark = clean(unquoted(text)).to_lowercase();
+        let mark = clean(&rebound_text::narrow(unquoted(text))).to_lowercase();
         let is_count = Content::of(&mark) == Content::Count;
         match (self.value, yes_or_no(&mark)) {
             _ if mark.is_empty() => Ok(None),

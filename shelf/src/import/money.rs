@@ -96,6 +96,14 @@ fn has(words: &str, word: &str) -> bool {
     !word.is_empty() && words.split(' ').any(|known| known == word)
 }
 
+/// A number without its exponent. `1e99` has none: without a mark or a sign it may be a code, or mean 1.99 euros.
+fn mantissa(number: &str) -> &str {
+    let parts = number
+        .split_once(['e', 'E'])
+        .filter(|(_, exponent)| exponent.parse::<i8>().is_ok() && number.contains(['.', ',', '+', '-']));
+    parts.map_or(number, |(mantissa, _)| mantissa)
+}
+
 /// An amount of money, split into its parts.
 #[derive(Debug, PartialEq)]
 pub struct Amount {
@@ -108,6 +116,7 @@ pub struct Amount {
 impl Amount {
     /// Splits `4,99 zł`, `kr 12,-`, `1€99` or `89p`. `None` if the text is anything else than a number with a currency.
     pub fn of(text: &str) -> Option<Amount> {
+        let text: &str = &rebound_text::narrow(text);
         let first = text.find(|c: char| c.is_ascii_digit())?;
         let end = text.rfind(|c: char| c.is_ascii_digit())? + 1;
         // The point in `$.99` belongs to the number, and the one in `Fr.5` to the sign.
@@ -129,7 +138,7 @@ impl Amount {
         let is_sign = |sign: &&str| currency(sign).is_some() || is_cents(sign);
         // Of `$5 CAD`, the code says more.
         let sign = if signs[1].is_empty() { signs[0] } else { signs[1] };
-        (digits.chars().all(is_number) && signs.iter().all(is_sign)).then(|| Amount {
+        (mantissa(&digits).chars().all(is_number) && signs.iter().all(is_sign)).then(|| Amount {
             digits,
             sign: sign.to_owned(),
         })
@@ -139,7 +148,10 @@ impl Amount {
     pub fn drop_thousands_mark(&mut self, sign: &str) {
         let parts = self.digits.split_once(['.', ',']);
         let is_thousands = |(whole, rest): &(&str, &str)| {
-            (1..=3).contains(&whole.len()) && *whole != "0" && rest.len() == 3 && !rest.contains(['.', ','])
+            (1..=3).contains(&whole.len())
+                && *whole != "0"
+                && rest.len() == 3
+                && !rest.contains(['.', ',', 'e', 'E'])
         };
         if let Some((whole, rest)) = parts.filter(is_thousands)
             && !sign.is_empty()

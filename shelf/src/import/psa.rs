@@ -5,9 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use rebound_memory::reserve;
 use rebound_text::error::FileError;
 use rebound_text::plain_name;
 
+use super::cells::is_placeholder;
 use crate::catalogue::{Place, Planogram};
 
 /// The contents of a `.psa` file: planograms and their product numbers.
@@ -59,12 +61,15 @@ pub fn read(file: &str, text: &str, unnamed: &str) -> Result<Psa, FileError> {
     let mut psa = Psa::default();
     let (mut drafts, mut draft) = (Vec::new(), Draft::default());
     for (above, line) in text.lines().enumerate() {
+        // Each byte may begin a field, in a list that doubles.
+        reserve(2 * line.len() * size_of::<String>());
         let record = Record {
             file,
             line: above as u64 + 1,
             fields: fields(line),
         };
-        let (upc, id) = (record.text(1), record.text(2));
+        let [upc, id] =
+            [record.text(1), record.text(2)].map(|code| if is_placeholder(code) { "" } else { code });
         if matches!(record.text(0), "Product" | "Position") && !upc.is_empty() && !id.is_empty() {
             psa.numbers.entry(upc.to_owned()).or_insert_with(|| id.to_owned());
         }
@@ -100,6 +105,7 @@ pub fn read(file: &str, text: &str, unnamed: &str) -> Result<Psa, FileError> {
         } else {
             &draft.name
         };
+        reserve(draft.positions.len() * size_of::<Place>());
         let count = counts.entry(name.to_lowercase()).or_default();
         *count += 1;
         psa.planograms.push(Planogram {

@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use rebound_memory::within;
 use rebound_text::error::FileError;
 
 use super::duplicates::merge_by_barcode;
@@ -21,6 +22,11 @@ use crate::catalogue::Catalogue;
 
 /// A table with fewer known columns gets no advice on which column it lacks.
 const KNOWN_LEAST: usize = 2;
+
+/// Bytes of memory that the cells of all files may take, and how many more for each byte of the files. So a small file
+/// that swells is refused early, however much memory is free.
+const CELLS_BYTES_MAX: usize = 512 << 20;
+const CELLS_BYTES_PER_BYTE: usize = 32;
 
 const NO_TABLE: &str = "has no table with known columns";
 /// What files must have at least.
@@ -45,15 +51,35 @@ struct Reader<'a> {
     errors: Vec<FileError>,
 }
 
-pub fn read(old: &Catalogue, files: &[File], options: Options) -> Result<Import, Vec<FileError>> {
-    let (mut sheets, mut errors) = (Vec::new(), Vec::new());
-    for file in files {
-        match file::sheets(file, options.encoding) {
-            Ok(found) if found.is_empty() => errors.push(FileError::whole(&file.name, NO_TABLE, NEEDED)),
-            Ok(found) => sheets.extend(found),
-            Err(error) => errors.push(error),
+/// The sheets of all files, and why some files have none. Fails if they take more than `max` bytes together.
+pub fn open(files: &[File], options: Options, max: usize) -> Result<(Vec<Sheet>, Vec<FileError>), FileError> {
+    let mut name = "";
+    let opened = within(max, || {
+        let (mut sheets, mut errors) = (Vec::new(), Vec::new());
+        for file in files {
+            name = file.name.as_str();
+            match file::sheets(file, options.encoding) {
+                Ok(found) if found.is_empty() => errors.push(FileError::whole(name, NO_TABLE, NEEDED)),
+                Ok(found) => sheets.extend(found),
+                Err(error) => errors.push(error),
+            }
         }
-    }
+        (sheets, errors)
+    });
+    opened.ok_or_else(|| {
+        let problem = format!(
+            "with this file, the import's cells need more than {} MiB of memory",
+            max >> 20
+        );
+        let fix = "delete unused sheets and cells far from the table, or save the table as CSV";
+        FileError::whole(name, problem, fix)
+    })
+}
+
+pub fn read(old: &Catalogue, files: &[File], options: Options) -> Result<Import, Vec<FileError>> {
+    let bytes: usize = files.iter().map(|file| file.bytes.len()).sum();
+    let max = CELLS_BYTES_MAX + CELLS_BYTES_PER_BYTE * bytes;
+    let (sheets, errors) = open(files, options, max).map_err(|error| vec![error])?;
     let mut reader = Reader {
         old,
         options,

@@ -194,6 +194,7 @@ impl Rows<'_> {
     fn add(&mut self, cells: &Cells<'_>) -> Result<Added, FileError> {
         let added = self.lists.add(cells)?;
         for picture in pictures::in_row(cells) {
+            rebound_memory::checkpoint();
             self.import.pictures.push(Named {
                 sku: cells.product()?,
                 list: self.table.sheet.file.clone(),
@@ -236,6 +237,9 @@ impl Tally {
                 Outcome::Added(Added::Combined) => notes.remark(format!(
                     "Rules that name both a chain and a group, or the like, became one rule for each store that is in \
                      both today: {lines}."
+                )),
+                Outcome::Added(Added::ByBarcode) => notes.doubt(format!(
+                    "Products with `n/a` or the like for a number got that of their barcode: {lines}."
                 )),
                 Outcome::Added(Added::Offer) => notes.doubt(format!(
                     "Offers such as `2 for 5` are no price of one pack, and were skipped: {lines}."

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use rebound_text::error::FileError;
-use rebound_text::{Row, loose_name};
+use rebound_text::{Row, loose_name, narrow};
 
 use super::cells::{clean, is_digits, unquoted, yes_or_no};
 use super::columns::Columns;
@@ -49,7 +49,7 @@ pub enum Content {
 
 impl Content {
     pub fn of(cell: &str) -> Content {
-        let text = clean(unquoted(cell)).to_lowercase();
+        let text = clean(&narrow(unquoted(cell))).to_lowercase();
         let whole = text.strip_suffix(".0").unwrap_or(&text);
         match whole.parse::<u32>() {
             _ if text.is_empty() => Content::Empty,

@@ -7,6 +7,8 @@ use crate::price::Price;
 mod cases;
 mod customer;
 mod kinds;
+mod memory;
+mod numbers;
 mod round_trip;
 mod rows;
 mod scopes;

@@ -1,7 +1,8 @@
 //! Puts imported lists into a catalogue, and checks the references between the lists. Start with [`Catalogue::with`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::take;
+
+use rebound_memory::checkpoint;
 
 use super::checks::{Warning, check, thin_products, warning};
 use super::known::{Known, Spelling};
@@ -17,33 +18,32 @@ impl Catalogue {
     /// The warnings name probable mistakes in the new catalogue, mostly references to things that it lacks.
     #[must_use]
     pub fn with(&self, import: Import) -> (Catalogue, Vec<Warning>) {
-        let mut new = self.clone();
-        let mut lists = import.lists;
-        let mut renewed = BTreeSet::new();
-        for kind in &import.kinds {
-            match kind {
-                Kind::Products => {
-                    new.products = take(&mut lists.products);
-                    pictures::keep(&mut new.products, self);
-                }
-                Kind::Stores => new.stores = take(&mut lists.stores),
-                Kind::MustStock => new.must_stock = take(&mut lists.must_stock),
-                Kind::Prices => new.prices = take(&mut lists.prices),
-                Kind::Planograms => renewed = new.add_planograms(take(&mut lists.planograms)),
-                Kind::Targets => new.targets = take(&mut lists.targets),
-                Kind::Displays => new.displays = take(&mut lists.displays),
-            }
+        let (lists, is_new) = (import.lists, |kind: Kind| import.kinds.contains(&kind));
+        let mut new = Catalogue {
+            language: self.language,
+            products: new_or_copy(is_new(Kind::Products), lists.products, &self.products),
+            stores: new_or_copy(is_new(Kind::Stores), lists.stores, &self.stores),
+            must_stock: new_or_copy(is_new(Kind::MustStock), lists.must_stock, &self.must_stock),
+            prices: new_or_copy(is_new(Kind::Prices), lists.prices, &self.prices),
+            planograms: self.planograms.clone(),
+            targets: new_or_copy(is_new(Kind::Targets), lists.targets, &self.targets),
+            displays: new_or_copy(is_new(Kind::Displays), lists.displays, &self.displays),
+            alike: self.alike.clone(),
+        };
+        if is_new(Kind::Products) {
+            pictures::keep(&mut new.products, self);
         }
+        let renewed = new.add_planograms(lists.planograms);
         let mut users: Vec<(Scope, String)> = import.users.into_iter().collect();
         new.spell_alike(&mut users);
         new.link(&mut users, &import.numbers);
-        new.must_stock.sort();
+        new.must_stock.sort_unstable();
         new.must_stock.dedup();
-        new.prices.sort();
+        new.prices.sort_unstable();
         new.prices.dedup();
-        new.targets.sort();
+        new.targets.sort_unstable();
         new.targets.dedup();
-        new.displays.sort();
+        new.displays.sort_unstable();
         new.displays.dedup();
         let is_new_list = import.kinds.contains(&Kind::Stores);
         let mut warnings = import.warnings;
@@ -183,6 +183,7 @@ impl Catalogue {
         let mut size = 0;
         let mut without = Vec::new();
         for store in &mut self.stores {
+            checkpoint();
             let scopes = store.scopes();
             let kept = store
                 .planograms
@@ -205,6 +206,14 @@ impl Catalogue {
         });
         let unknown = warning("stores use planograms and are not in the list of stores", unknown);
         too_many.into_iter().chain(unknown).collect()
+    }
+}
+
+fn new_or_copy<T: Clone>(is_new: bool, new: Vec<T>, old: &[T]) -> Vec<T> {
+    if is_new {
+        new
+    } else {
+        old.iter().inspect(|_| checkpoint()).cloned().collect()
     }
 }
 

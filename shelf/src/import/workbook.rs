@@ -4,6 +4,7 @@ use std::error::Error;
 use std::io::Cursor;
 
 use calamine::{Data, Dimensions, SheetType, SheetVisible};
+use rebound_memory::{Checked, reserve};
 use zip::ZipArchive;
 
 use super::Notes;
@@ -15,14 +16,12 @@ mod xlsx;
 
 /// Maximum number of bytes that a workbook may have when it is unpacked.
 const WORKBOOK_MAX: u128 = 2 << 30;
-/// Maximum number of bytes that the cells of a sheet may take in memory.
-const SHEET_MAX: usize = 512 << 20;
 
 /// Rows that have cells, in order, with their numbers from 1.
 pub type Rows = Vec<(u64, Vec<String>)>;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
-type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
+type Archive<'a> = ZipArchive<Checked<Cursor<&'a [u8]>>>;
 
 /// The visible sheets of a workbook. `None`: the bytes are no workbook.
 pub fn read(bytes: &[u8]) -> Option<Result<Vec<Grid>>> {
@@ -34,7 +33,7 @@ pub fn read(bytes: &[u8]) -> Option<Result<Vec<Grid>>> {
 }
 
 fn zipped(bytes: &[u8]) -> Result<Vec<Grid>> {
-    let mut archive = ZipArchive::new(Cursor::new(bytes))?;
+    let mut archive = ZipArchive::new(Checked(Cursor::new(bytes)))?;
     if archive
         .decompressed_size()
         .is_some_and(|size| size > WORKBOOK_MAX)
@@ -43,6 +42,8 @@ fn zipped(bytes: &[u8]) -> Result<Vec<Grid>> {
     }
     if archive.index_for_name(ods::CONTENT).is_some() {
         ods::read(&mut archive)
+    } else if archive.index_for_name("xl/workbook.bin").is_some() {
+        Err("it has the format XLSB".into())
     } else {
         xlsx::read(bytes, &mut archive)
     }
@@ -53,8 +54,6 @@ fn zipped(bytes: &[u8]) -> Result<Vec<Grid>> {
 pub struct Grid {
     pub name: String,
     pub rows: Rows,
-    /// The memory of the cells, in bytes.
-    size: usize,
     has_hidden_rows: bool,
     /// The number of the first row with text that is struck through.
     struck: Option<u64>,
@@ -83,9 +82,9 @@ impl Grid {
     }
 
     /// Sets a cell. Rows and columns count from 0.
-    fn set(&mut self, (row, column): (u32, u32), text: String) -> Result<()> {
+    fn set(&mut self, (row, column): (u32, u32), text: String) {
         if text.is_empty() {
-            return Ok(());
+            return;
         }
         let (line, column) = (u64::from(row) + 1, column as usize);
         let at = self.rows.partition_point(|(above, _)| *above < line);
@@ -94,23 +93,19 @@ impl Grid {
         }
         let cells = &mut self.rows[at].1;
         let width = cells.len().max(column + 1);
-        self.size += text.len() + (width - cells.len()) * size_of::<String>();
-        if self.size > SHEET_MAX {
-            return Err(format!("the sheet `{}` has too many cells", self.name).into());
-        }
+        reserve(width * size_of::<String>());
         cells.resize(width, String::new());
         cells[column] = text;
-        Ok(())
     }
 
     /// Copies a merged cell into each of its rows. Only a number or a mark is also copied into each of its columns:
     /// a heading that spans the table is no value of these columns.
-    fn merge(&mut self, Dimensions { start, end }: Dimensions) -> Result<()> {
+    fn merge(&mut self, Dimensions { start, end }: Dimensions) {
         let [first, last] = [start.0, end.0].map(|row| u64::from(row) + 1);
         let rows = &self.rows[self.rows.partition_point(|(line, _)| *line < first)..];
         let top = rows.first().filter(|(line, _)| *line == first);
         let Some(text) = top.and_then(|(_, cells)| cells.get(start.1 as usize)).cloned() else {
-            return Ok(());
+            return;
         };
         let is_value = text.chars().filter(|c| c.is_alphabetic()).count() <= 1;
         let right = if is_value && start.1 > 0 { end.1 } else { start.1 };
@@ -120,10 +115,9 @@ impl Grid {
             .take_while(|line| *line <= last);
         for line in lines.collect::<Vec<u64>>() {
             for column in (start.1..=right).take_while(|_| !text.is_empty()) {
-                self.set(((line - 1) as u32, column), text.clone())?;
+                self.set(((line - 1) as u32, column), text.clone());
             }
         }
-        Ok(())
     }
 }
 

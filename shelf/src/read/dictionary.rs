@@ -51,6 +51,7 @@ impl Dictionary {
         for (id, term) in self.terms.iter().enumerate() {
             let digests = digests(term, GUESSED_MIN).map(|digest| (digest, id as TermId));
             self.digests.extend(digests);
+            rebound_memory::checkpoint();
         }
         self.digests.sort_unstable();
     }

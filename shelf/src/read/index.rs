@@ -81,6 +81,7 @@ impl Index {
             *beginnings.entry(first).or_default() += 1;
         }
         for (number, product) in catalogue.products.iter().take(PRODUCTS_MAX).enumerate() {
+            rebound_memory::checkpoint();
             let shared = first_word(product).filter(|first| beginnings[first] > 1);
             draft(product, number as u32, shared, &mut dictionary, &mut drafts);
         }

@@ -34,10 +34,10 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-proto", ""),
     ("rebound-alarms", ""),
     ("rebound-memory", ""),
-    ("rebound-text", ""),
+    ("rebound-text", "memory"),
     ("rebound-jpeg", ""),
     ("rebound-strip", ""),
-    ("rebound-shelf", "needs text"),
+    ("rebound-shelf", "memory needs text"),
     ("rebound-insight", "needs shelf"),
     ("rebound-photos", "shelf"),
     ("rebound-tls", "proto"),
@@ -45,7 +45,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-api", "core pricer proto"),
     (
         "rebound-web",
-        "api core insight jpeg needs pictures proto shelf strip text tls",
+        "api core insight jpeg memory needs pictures proto shelf strip text tls",
     ),
     ("rebound-client", "proto tls"),
     ("rebound-pictures", "client jpeg shelf text"),
@@ -62,7 +62,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-service", "alarms api core ec2 intake proto text tls"),
     (
         "rebound-shelf-service",
-        "core insight proto service shelf strip text tls",
+        "core insight memory proto service shelf strip text tls",
     ),
     ("rebound-sqs", "alarms aws core intake"),
     ("rebound-agent-protocol", "text"),
@@ -95,7 +95,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound",
-        "api aws client console core dev ec2 insight pictures pricer proto scheduler shelf text",
+        "api aws client console core dev ec2 insight memory pictures pricer proto scheduler shelf text",
     ),
     (
         "rebound-tests",

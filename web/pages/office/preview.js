@@ -28,7 +28,7 @@ import { LISTS, sentence } from "./words.js";
  * @property {number} after
  * @property {boolean} has_changes
  * @property {ReadTable[]} tables
- * @property {{list: string, before: number, added: Items, removed: Items, changed: Items, drops_most: boolean}[]} changes
+ * @property {{list: string, before: number, added: Items, removed: Items, changed: Items, changed_fields?: Record<string, number>, drops_most: boolean}[]} changes
  * @property {Warning[]} warnings
  * @property {number} bad_row_count
  * @property {BadRow[]} bad_rows
@@ -46,6 +46,12 @@ const SKUS_MAX = 30;
 function examplesOf({ count: all, examples }) {
   const rest = all - examples.length;
   return examples.length > 0 && html`<small><bdi>${examples.join("; ")}${rest > 0 && `; and ${count(rest)} more`}</bdi></small>`;
+}
+
+/** @param {Record<string, number>} [fields] How many items differ in each. Servers of earlier versions leave it out. */
+function fieldsOf(fields = {}) {
+  const named = Object.entries(fields).map(([field, items]) => `${field} (${count(items)})`);
+  return named.length > 0 && html`<div><small>Changed fields: ${named.join(", ")}</small></div>`;
 }
 
 /**
@@ -69,8 +75,9 @@ function warningsOf({ warnings, tables, pictures }) {
 export function Preview({ outcome }) {
   const { changes, pictures, tables, families = [], bad_row_count: badRows } = outcome;
   const warnings = warningsOf(outcome);
-  /** @type {(items: Items, verb: string, tone: string) => unknown} */
-  const part = (items, verb, tone) => items.count > 0 && html`<dd><span class="badge ${tone}">${count(items.count)} ${verb}</span>${examplesOf(items)}</dd>`;
+  /** @type {(items: Items, verb: string, tone: string, more?: unknown) => unknown} */
+  const part = (items, verb, tone, more) =>
+    items.count > 0 && html`<dd><span class="badge ${tone}">${count(items.count)} ${verb}</span>${examplesOf(items)}${more}</dd>`;
   return html`<div class="preview">
     <section class="stack">
       <h3>What will change</h3>
@@ -78,10 +85,10 @@ export function Preview({ outcome }) {
       ${outcome.has_changes && !changes.length && html`<p>No list changes; only pictures, the language or the order of rows do.</p>`}
       <dl class="changes">
         ${changes.map(
-          ({ list, before, added, changed, removed }) =>
+          ({ list, before, added, changed, removed, changed_fields: fields }) =>
             html`<div data-list=${list}>
               <dt>${LISTS[list]}<small>${count(before)} → ${count(before + added.count - removed.count)}</small></dt>
-              ${part(added, "added", "good")}${part(changed, "changed", "info")}${part(removed, "removed", "bad")}
+              ${part(added, "added", "good")}${part(changed, "changed", "info", fieldsOf(fields))}${part(removed, "removed", "bad")}
             </div>`,
         )}
         ${pictures &&

@@ -2,12 +2,14 @@
 //! names packs that recognition does not know. `corrections` puts wrong names right.
 
 use axum::response::{IntoResponse as _, Response};
-use http::header;
+use bytes::Bytes;
+use http::{StatusCode, header};
+use rebound_memory::{Lease, Refusal};
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, Sizes, export};
 use rebound_shelf::pack::unpack;
 use serde::Serialize;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -21,7 +23,7 @@ mod packs;
 mod pictures;
 mod search;
 
-/// How many catalogues a server unpacks and exports at once. Each needs several times its size in memory.
+/// How many catalogues a server unpacks and exports at once. Each takes a processor.
 const EXPORTS_AT_ONCE: usize = 2;
 static EXPORTS: Semaphore = Semaphore::const_new(EXPORTS_AT_ONCE);
 
@@ -115,17 +117,15 @@ async fn get_catalogue(
     caller: Caller,
     Path(revision): Path<String>,
 ) -> Result<Json<CatalogueContents>, Problem> {
-    let _turn = export_turn(&caller).await?;
-    let (about, catalogue) = read(&caller, number(&revision)?).await?;
-    let contents = blocking(move || CatalogueContents {
-        about: CatalogueRevision::new(about, Sizes::of(&catalogue)),
+    let contents = with_revision(&caller, &revision, |about, catalogue| CatalogueContents {
+        about: CatalogueRevision::new(about, Sizes::of(catalogue)),
         language: catalogue.language.texts().code.to_owned(),
-        files: export::files(&catalogue)
+        files: export::files(&Catalogue::default())
             .into_iter()
             .map(|file| file.name)
             .collect(),
     });
-    contents.await.map(Json)
+    Ok(Json(contents.await?.0))
 }
 
 /// Reads one list of the catalogue as CSV.
@@ -139,24 +139,70 @@ async fn get_catalogue_file(
     caller: Caller,
     Path((revision, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
-    let _turn = export_turn(&caller).await?;
-    let (_, catalogue) = read(&caller, number(&revision)?).await?;
-    let file = blocking(move || {
-        export::files(&catalogue)
+    let (file, lease) = with_revision(&caller, &revision, move |_, catalogue| {
+        export::files(catalogue)
             .into_iter()
             .find(|file| file.name == name)
     })
     .await?;
     let file = file.ok_or_else(|| Problem::not_found("this revision of the catalogue has no such file"))?;
-    Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], file.bytes).into_response())
+    Ok(leased_response("text/csv; charset=utf-8", file.bytes, lease))
 }
 
-/// Waits for room to export a catalogue. Only a caller who may read catalogues joins the queue.
-async fn export_turn(caller: &Caller) -> Result<SemaphorePermit<'static>, Problem> {
-    let request = v1::CataloguesRequest::default();
-    caller.shelf().catalogues(request).await?;
+/// Waits for a turn, and works on the revision that a path names. The lease stands for the result's memory.
+async fn with_revision<T: Send + 'static>(
+    caller: &Caller,
+    revision: &str,
+    work: impl FnOnce(v1::Revision, &Catalogue) -> T + Send + 'static,
+) -> Result<(T, Lease), Problem> {
+    // Only a caller who may read catalogues joins the queue.
+    caller
+        .shelf()
+        .catalogues(v1::CataloguesRequest::default())
+        .await?;
+    let mut lease = Lease::new(&environment(caller).await?);
+    let _waiter = lease.stop_on_drop();
     let turn = EXPORTS.acquire().await;
-    turn.map_err(|_| Problem::unavailable("this server exports no more catalogues"))
+    let (about, packed) = download(caller, number(revision)?, &mut lease).await?;
+    blocking(move || {
+        let _turn = turn;
+        let catalogue = open(packed, &mut lease)?;
+        let done = lease.run(move || work(about, &catalogue))?;
+        Ok((done, lease))
+    })
+    .await
+}
+
+async fn environment(caller: &Caller) -> Result<String, Problem> {
+    let who = caller.access().who_am_i(v1::WhoAmIRequest::default()).await?;
+    Ok(who.into_inner().environment)
+}
+
+/// A response whose memory counts until the client has read it.
+fn leased_response(media_type: &'static str, bytes: Vec<u8>, lease: Lease) -> Response {
+    struct Leased {
+        bytes: Vec<u8>,
+        _lease: Lease,
+    }
+    impl AsRef<[u8]> for Leased {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    let body = Bytes::from_owner(Leased { bytes, _lease: lease });
+    ([(header::CONTENT_TYPE, media_type)], body).into_response()
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Problem {
+        match refusal {
+            Refusal::TooLarge(_) => {
+                let fix = "send fewer files at once, scale pictures down, or use `rebound catalogue`";
+                Problem::new(StatusCode::PAYLOAD_TOO_LARGE, format!("{refusal}; {fix}"))
+            }
+            Refusal::Busy | Refusal::Abandoned => Problem::unavailable(format!("{refusal}; try again soon")),
+        }
+    }
 }
 
 /// The revision that a path names; 0: the newest.
@@ -169,7 +215,11 @@ fn number(revision: &str) -> Result<u64, Problem> {
 }
 
 /// Reads all parts of a revision; 0 is the newest.
-async fn read(caller: &Caller, revision: u64) -> Result<(v1::Revision, Catalogue), Problem> {
+async fn download(
+    caller: &Caller,
+    revision: u64,
+    lease: &mut Lease,
+) -> Result<(v1::Revision, Vec<u8>), Problem> {
     let mut request = v1::ReadCatalogueRequest {
         revision,
         ..Default::default()
@@ -178,20 +228,26 @@ async fn read(caller: &Caller, revision: u64) -> Result<(v1::Revision, Catalogue
     loop {
         let reply = caller.shelf().read_catalogue(request).await?.into_inner();
         let about = reply.revision.unwrap_or_default();
+        lease.grow(reply.content.len())?;
         content.extend_from_slice(&reply.content);
         (request.revision, request.part) = (about.revision, request.part + 1);
         if request.part >= reply.parts {
-            let catalogue = blocking(move || unpack(&content)).await?;
-            return Ok((
-                about,
-                catalogue.map_err(|why| Problem::internal(why.to_string()))?,
-            ));
+            content.shrink_to_fit();
+            return Ok((about, content));
         }
     }
 }
 
+/// Unpacks what [`download`] has read. It blocks.
+fn open(packed: Vec<u8>, lease: &mut Lease) -> Result<Catalogue, Problem> {
+    let catalogue = lease.run(move || unpack(&packed))?;
+    catalogue.map_err(|why| Problem::internal(why.to_string()))
+}
+
 /// Runs long work on a thread of its own, so that other requests go on.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|why| Problem::internal(format!("the work on a catalogue failed: {why}")))
+    done.map_err(|why| Problem::internal(format!("the work on a catalogue failed: {why}")))?
 }

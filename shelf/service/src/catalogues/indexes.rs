@@ -1,25 +1,35 @@
 //! A cache of the indexes with which products are matched against catalogues. Start with [`Indexes::get`].
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rebound_core::reply::RequestError;
+use rebound_memory::{Cache, Lease};
 use rebound_service::backend::NodeError;
 use rebound_shelf::read::Index;
-use tokio::sync::OnceCell;
 
-/// Maximum number of catalogues that are kept in memory. One of 50 000 products takes some tens of megabytes.
+/// Maximum number of catalogues that are kept in memory, if its budget has room for them.
 const INDEXES_MAX: usize = 16;
 
-/// A cache slot for a catalogue's index; empty until the index is built.
-type CacheSlot = Arc<OnceCell<Arc<Index>>>;
+/// Held while an index is built.
+type Turn = Arc<tokio::sync::Mutex<()>>;
 
-/// An environment, and a revision of its catalogue.
-type Key = (String, u64);
+/// The cached indexes. Clones share them.
+#[derive(Clone)]
+pub struct Indexes {
+    cache: Cache<Index>,
+    /// One for each environment.
+    turns: Arc<Mutex<BTreeMap<String, Turn>>>,
+}
 
-/// The cached indexes, the least recently used first. Clones share the cache.
-#[derive(Clone, Default)]
-pub struct Indexes(Arc<Mutex<VecDeque<(Key, CacheSlot)>>>);
+impl Default for Indexes {
+    fn default() -> Indexes {
+        Indexes {
+            cache: Cache::new(INDEXES_MAX),
+            turns: Arc::default(),
+        }
+    }
+}
 
 impl Indexes {
     /// Returns the index of a catalogue; calls `prepare` to build it if it is not cached. That takes seconds for a
@@ -31,26 +41,27 @@ impl Indexes {
         prepare: impl FnOnce() -> F + Send + 'static,
     ) -> Result<Arc<Index>, NodeError>
     where
-        F: Future<Output = Result<Arc<Index>, NodeError>> + Send,
+        F: Future<Output = Result<(Index, Lease), NodeError>> + Send,
     {
-        let place = self.slot(environment, revision);
-        if let Some(index) = place.get() {
-            return Ok(index.clone());
+        if let Some(index) = self.cache.get(environment, revision) {
+            return Ok(index);
         }
-        let prepared = tokio::spawn(async move { place.get_or_try_init(prepare).await.cloned() });
+        let (cache, turn, environment) = (self.cache.clone(), self.turn(environment), environment.to_owned());
+        let prepared = tokio::spawn(async move {
+            let _turn = turn.lock_owned().await;
+            if let Some(index) = cache.get(&environment, revision) {
+                return Ok(index);
+            }
+            let built = prepare().await;
+            built.map(|(index, lease)| cache.insert(lease, revision, index))
+        });
         prepared.await.map_err(|_| RequestError::Unknown)?
     }
 
-    fn slot(&self, environment: &str, revision: u64) -> CacheSlot {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (environment.to_owned(), revision);
-        let known = all.iter().position(|(other, _)| *other == key);
-        let (_, place) = known.and_then(|at| all.remove(at)).unwrap_or_default();
-        if all.len() >= INDEXES_MAX {
-            all.pop_front();
-        }
-        all.push_back((key, place.clone()));
-        place
+    fn turn(&self, environment: &str) -> Turn {
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+        turns.entry(environment.to_owned()).or_default().clone()
     }
 }
 
@@ -61,17 +72,6 @@ mod tests {
     use tokio::sync::Notify;
 
     use super::*;
-
-    #[test]
-    fn the_least_recently_used_index_goes_first() {
-        let indexes = Indexes::default();
-        let (used, unused) = (indexes.slot("a", 1), indexes.slot("z", 1));
-        for other in 0..INDEXES_MAX {
-            indexes.slot(&format!("m{other}"), 1);
-            assert!(Arc::ptr_eq(&indexes.slot("a", 1), &used));
-        }
-        assert!(!Arc::ptr_eq(&indexes.slot("z", 1), &unused));
-    }
 
     #[tokio::test]
     async fn a_catalogue_is_prepared_once_even_if_the_first_caller_gives_up() {
@@ -89,7 +89,7 @@ mod tests {
                     times.fetch_add(1, Ordering::Relaxed);
                     begun.notify_one();
                     go_on.notified().await;
-                    Ok(Arc::default())
+                    Ok((Index::default(), Lease::new("shops")))
                 };
                 indexes.get("shops", revision, prepare).await
             })

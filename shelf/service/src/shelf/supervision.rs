@@ -22,7 +22,8 @@ pub(super) async fn move_visit(
         .catalogues
         .index(call.environment(), view.catalogue())
         .await?;
-    if is_unknown_store(&request.store, index.catalogue()) {
+    let store = index.catalogue().store_number(&request.store);
+    if is_unknown_store(store, index.catalogue()) {
         return Err(ApiError::invalid(
             "store",
             "the catalogue has no store with this number",
@@ -31,7 +32,7 @@ pub(super) async fn move_visit(
     let command = VisitCommand::Move {
         id: view.row.id,
         from: view.row.record.store,
-        to: request.store,
+        to: store.to_owned(),
     };
     change(service, call, request.timeout_us, command).await
 }

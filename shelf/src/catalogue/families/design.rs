@@ -20,6 +20,7 @@ pub struct Design {
 
 impl Design {
     pub fn of(product: &Product) -> Design {
+        rebound_memory::checkpoint();
         let [name, size, brand] =
             [&product.name, &product.size, &product.brand].map(|text| usual_width(text));
         let (name, size) = (tokens(&name), tokens(&size));

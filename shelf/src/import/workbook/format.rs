@@ -66,6 +66,7 @@ fn fill(places: &[Part], digits: &str) -> String {
 /// The parts of the format for positive numbers, and whether it shows them as percentages. No parts: the number is shown
 /// as it is, as a fraction or with an exponent.
 fn parts(format: &str) -> (Vec<Part>, bool) {
+    rebound_memory::reserve(2 * format.len() * size_of::<Part>());
     let (mut parts, mut is_percent) = (Vec::new(), false);
     let format = format.replace("General", "#").replace("GENERAL", "#");
     let mut letters = format.chars();

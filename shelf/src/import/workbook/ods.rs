@@ -25,7 +25,7 @@ pub fn read(archive: &mut Archive<'_>) -> Result<Vec<Grid>> {
                 xml.read_to_end_into(tag.name(), &mut skipped)?;
             }
             Event::Start(tag) => parser.start(&tag)?,
-            Event::End(tag) => parser.end(tag.name().0)?,
+            Event::End(tag) => parser.end(tag.name().0),
             Event::Text(text) => parser.cell.shown.push_str(&text.xml10_content()),
             Event::GeneralRef(entity) => {
                 let shown = &mut parser.cell.shown;
@@ -111,14 +111,13 @@ impl Parser {
         Ok(())
     }
 
-    fn end(&mut self, name: &str) -> Result<()> {
+    fn end(&mut self, name: &str) {
         match name {
             "table:table-cell" | "table:covered-table-cell" => {
                 let (text, right) = (self.cell.text(), self.column.saturating_add(self.cell.columns));
                 if !text.is_empty() {
                     for row in self.row..self.row.saturating_add(self.rows) {
-                        (self.column..right)
-                            .try_for_each(|column| self.grid.set((row, column), text.clone()))?;
+                        (self.column..right).for_each(|column| self.grid.set((row, column), text.clone()));
                     }
                 }
                 self.column = right;
@@ -126,12 +125,11 @@ impl Parser {
             "table:table-row" => self.row = self.row.saturating_add(self.rows),
             "table:table" => {
                 let mut grid = std::mem::take(&mut self.grid);
-                self.merged.drain(..).try_for_each(|range| grid.merge(range))?;
+                self.merged.drain(..).for_each(|range| grid.merge(range));
                 self.grids.extend((!self.is_hidden).then_some(grid));
             }
             _ => {}
         }
-        Ok(())
     }
 }
 

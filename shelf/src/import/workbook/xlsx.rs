@@ -4,11 +4,13 @@ use std::io::{BufReader, Cursor};
 
 use calamine::{Reader, Xlsx};
 use quick_xml::events::Event;
+use rebound_memory::{Checked, reserve};
 
 use super::{Archive, Grid, Result, text, visible};
 
 pub fn read(bytes: &[u8], archive: &mut Archive<'_>) -> Result<Vec<Grid>> {
-    let mut workbook = Xlsx::new(Cursor::new(bytes))?;
+    reserve_styles(archive)?;
+    let mut workbook = Xlsx::new(Checked(Cursor::new(bytes)))?;
     let names: Vec<_> = visible(workbook.sheets_metadata()).collect();
     let mut grids = Vec::new();
     for (_, name) in names {
@@ -23,11 +25,11 @@ pub fn read(bytes: &[u8], archive: &mut Archive<'_>) -> Result<Vec<Grid>> {
             if !text.is_empty() && font.is_some_and(|font| font.strikethrough) {
                 grid.struck.get_or_insert(u64::from(cell.get_position().0) + 1);
             }
-            grid.set(cell.get_position(), text)?;
+            grid.set(cell.get_position(), text);
         }
         drop(reader);
         for range in workbook.merge_cells_by_sheet_name(&name)? {
-            grid.merge(range)?;
+            grid.merge(range);
         }
         grids.push(grid);
     }
@@ -35,6 +37,31 @@ pub fn read(bytes: &[u8], archive: &mut Archive<'_>) -> Result<Vec<Grid>> {
         first.has_hidden_rows = has_hidden_rows(archive)?;
     }
     Ok(grids)
+}
+
+/// calamine copies a number format and a font's name into each style, and passes no checkpoint meanwhile.
+fn reserve_styles(archive: &mut Archive<'_>) -> Result<()> {
+    for at in 0..archive.len() {
+        let entry = archive.by_index(at)?;
+        if !entry.name_raw().to_ascii_lowercase().ends_with(b"styles.xml") {
+            continue;
+        }
+        let mut xml = quick_xml::Reader::from_reader(BufReader::new(entry));
+        xml.config_mut().check_end_names = false;
+        let (mut buffer, mut styles, mut longest) = (Vec::new(), 0_usize, 0_usize);
+        loop {
+            match xml.read_event_into(&mut buffer) {
+                Ok(Event::Start(tag) | Event::Empty(tag)) if tag.local_name().as_ref() == "xf" => styles += 1,
+                // calamine says whether an error matters.
+                Ok(Event::Eof) | Err(_) => break,
+                Ok(_) => {}
+            }
+            longest = longest.max(buffer.len());
+            reserve(2 * styles * longest);
+            buffer.clear();
+        }
+    }
+    Ok(())
 }
 
 /// True if any sheet hides a row, which calamine does not tell.

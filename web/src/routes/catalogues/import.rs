@@ -4,15 +4,17 @@
 //! any server takes either request.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::multipart::MultipartError;
 use axum::extract::{DefaultBodyLimit, Multipart};
+use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
-use rebound_pictures::{FoundPictures, Source, add_uploaded, find_uploaded};
+use rebound_memory::{Checked, Lease};
+use rebound_pictures::{FoundPictures, Outcome, Source, add_uploaded, find_uploaded, memory_to_add};
 use rebound_proto::{document_parts, v1};
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX, Sizes};
 use rebound_shelf::changes::between;
@@ -22,12 +24,11 @@ use rebound_shelf::pack::pack;
 use rebound_shelf::report::Language;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::outcome::Import;
-use super::{blocking, read};
+use super::{blocking, download, environment, leased_response, open};
 use crate::{Caller, Json, Path, Problem, Query, Routes};
 
 /// Maximum size of all files of an import together, in bytes.
@@ -36,8 +37,11 @@ const IMPORT_BYTES_MAX: usize = 128 << 20;
 const PICTURE_BYTES_MAX: usize = 32 << 20;
 /// Maximum number of files in an import that are no pictures.
 const LISTS_MAX: usize = 1_000;
-/// How many imports a server receives and works on at once. Each holds its files in memory.
-const IMPORTS_AT_ONCE: usize = 2;
+/// How many imports a server receives and works on at once, and how many of one environment.
+const IMPORTS_AT_ONCE: usize = 4;
+const OF_ENVIRONMENT_AT_ONCE: usize = 2;
+/// Maximum length of a file's name with its folders, in bytes. Each remark on the file repeats it.
+const NAME_BYTES_MAX: usize = 1_024;
 /// How many errors a refusal names.
 const ERRORS_SHOWN: usize = 20;
 
@@ -47,23 +51,42 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(confirm_import))
         .routes(routes!(put_product_picture))
         .layer(DefaultBodyLimit::max(IMPORT_BYTES_MAX))
-        .layer(Extension(Room(Arc::new(Semaphore::new(IMPORTS_AT_ONCE)))))
+        .layer(Extension(Room::default()))
 }
 
-/// This server's room for imports.
-#[derive(Clone)]
-struct Room(Arc<Semaphore>);
+/// This server's room for imports: the environment of each turn.
+#[derive(Clone, Default)]
+struct Room(Arc<Mutex<Vec<Weak<String>>>>);
+
+/// A place in the room, until it is dropped.
+type Turn = Arc<String>;
 
 impl Room {
-    /// Asks whether the caller may import, before any of her files is read. Returns the newest revision, and her turn.
-    async fn enter(self, caller: &Caller) -> Result<(u64, OwnedSemaphorePermit), Problem> {
+    /// Asks whether the caller may import, before any of her files is read. The number is the newest revision.
+    async fn enter(self, caller: &Caller) -> Result<(u64, Turn, Lease), Problem> {
         let reply = caller
             .shelf()
             .prepare_import(v1::PrepareImportRequest::default())
             .await?;
-        let turn = self.0.try_acquire_owned();
-        let turn = turn.map_err(|_| Problem::unavailable("this server is busy with other imports"))?;
-        Ok((reply.into_inner().revision, turn))
+        let turn = self.turn(environment(caller).await?)?;
+        let lease = Lease::new(&turn);
+        Ok((reply.into_inner().revision, turn, lease))
+    }
+
+    fn turn(&self, environment: String) -> Result<Turn, Problem> {
+        let mut turns = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|turn| turn.strong_count() > 0);
+        let turn = Arc::new(environment);
+        let own = turns
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|other| *other == turn)
+            .count();
+        if own >= OF_ENVIRONMENT_AT_ONCE || turns.len() >= IMPORTS_AT_ONCE {
+            return Err(Problem::unavailable("this server is busy with other imports"));
+        }
+        turns.push(Arc::downgrade(&turn));
+        Ok(turn)
     }
 }
 
@@ -131,13 +154,13 @@ struct ImportFiles {
 }
 
 impl ImportFiles {
-    async fn receive(mut form: Multipart) -> Result<ImportFiles, Problem> {
+    async fn receive(mut form: Multipart, lease: &mut Lease) -> Result<ImportFiles, Problem> {
         let broken = |error: MultipartError| match error.status() {
             StatusCode::PAYLOAD_TOO_LARGE => too_large(&format!("{} MiB", IMPORT_BYTES_MAX >> 20)),
             _ => Problem::invalid("files", error.body_text()),
         };
         let mut files = ImportFiles::default();
-        while let Some(part) = form.next_field().await.map_err(broken)? {
+        while let Some(mut part) = form.next_field().await.map_err(broken)? {
             let name = part
                 .file_name()
                 .filter(|name| !name.is_empty())
@@ -148,14 +171,22 @@ impl ImportFiles {
                     "each part must be a file with a name; options belong in the query",
                 )
             })?;
-            let bytes = part.bytes().await.map_err(broken)?;
+            if name.len() > NAME_BYTES_MAX {
+                let why = format!("a file's name may have {NAME_BYTES_MAX} bytes");
+                return Err(Problem::invalid("files", why));
+            }
+            let mut bytes = Vec::new();
+            while let Some(chunk) = part.chunk().await.map_err(broken)? {
+                lease.grow(chunk.len())?;
+                bytes.extend_from_slice(&chunk);
+            }
+            bytes.shrink_to_fit();
             // A folder that a browser sends has hidden files, such as `.DS_Store`.
             if name.rsplit('/').next().is_some_and(|file| file.starts_with('.')) {
                 continue;
             } else if !is_picture(&name) {
-                let bytes = bytes.into();
                 files.lists.push(File { name, bytes });
-            } else if files.pictures.insert(name.clone(), bytes).is_some() {
+            } else if files.pictures.insert(name.clone(), bytes.into()).is_some() {
                 return Err(Problem::invalid(
                     "files",
                     format!("two pictures are named {name:?}"),
@@ -191,11 +222,12 @@ async fn preview_import(
     Extension(room): Extension<Room>,
     Query(options): Query<ImportOptions>,
     form: Multipart,
-) -> Result<Json<Import>, Problem> {
-    let (newest, turn) = room.enter(&caller).await?;
-    let files = ImportFiles::receive(form).await?;
+) -> Result<Response, Problem> {
+    let (newest, turn, mut lease) = room.enter(&caller).await?;
+    let files = ImportFiles::receive(form, &mut lease).await?;
+    let _waiter = lease.stop_on_drop();
     in_turn(turn, async move || {
-        import(&caller, &files, &options, newest, None).await
+        import(&caller, lease, files, &options, newest, None).await
     })
     .await
 }
@@ -213,11 +245,11 @@ async fn confirm_import(
     Query(options): Query<ImportOptions>,
     Query(confirmation): Query<Confirmation>,
     form: Multipart,
-) -> Result<Json<Import>, Problem> {
-    let (newest, turn) = room.enter(&caller).await?;
-    let files = ImportFiles::receive(form).await?;
+) -> Result<Response, Problem> {
+    let (newest, turn, mut lease) = room.enter(&caller).await?;
+    let files = ImportFiles::receive(form, &mut lease).await?;
     in_turn(turn, async move || {
-        import(&caller, &files, &options, newest, Some(confirmation)).await
+        import(&caller, lease, files, &options, newest, Some(confirmation)).await
     })
     .await
 }
@@ -225,32 +257,38 @@ async fn confirm_import(
 /// Runs work that computes for long between its calls on a thread of its own. It keeps its turn until it ends, even if
 /// the client hangs up.
 async fn in_turn<T: Send + 'static>(
-    turn: OwnedSemaphorePermit,
+    turn: Turn,
     work: impl AsyncFnOnce() -> Result<T, Problem> + Send + 'static,
-) -> Result<Json<T>, Problem> {
+) -> Result<T, Problem> {
     let done = blocking(move || {
         let _turn = turn;
         Handle::current().block_on(work())
     });
-    done.await?.map(Json)
+    done.await
 }
 
 /// Reads files into the catalogue, whose `newest` revision is known. Without a confirmation, it stores nothing.
 async fn import(
     caller: &Caller,
-    files: &ImportFiles,
+    mut lease: Lease,
+    ImportFiles {
+        lists,
+        pictures: uploads,
+    }: ImportFiles,
     options: &ImportOptions,
     newest: u64,
     confirmation: Option<Confirmation>,
-) -> Result<Import, Problem> {
+) -> Result<Response, Problem> {
     let changed = || Problem::conflict("the catalogue has changed since the preview; look at a new preview");
     let after = confirmation.as_ref().map_or(newest, |one| one.after);
     // If exactly one revision has followed, an earlier try of this request may have written it.
     if after != newest && Some(after) != newest.checked_sub(1) {
         return Err(changed());
     }
-    let before = revision(caller, after).await?;
-    let draft = Draft::new(&before, &files.lists, options.checked()?, options.language);
+    let before = revision(caller, after, &mut lease).await?;
+    let checked = options.checked()?;
+    let draft = lease.run(|| Draft::new(&before, &lists, checked, options.language))?;
+    lease.run(|| drop(lists))?;
     let mut draft = draft.map_err(|errors| refusal("The files cannot be read.", &errors))?;
     let is_refused = |one: &Confirmation| draft.bad_rows.count > 0 && one.skip_bad_rows != Some(true);
     if confirmation.as_ref().is_some_and(is_refused) {
@@ -259,21 +297,42 @@ async fn import(
     }
     let writes = confirmation.is_some() && after == newest;
     let mut pictures = None;
-    if draft.has_products || !files.pictures.is_empty() {
-        let found = find_uploaded(&draft.catalogue, &draft.pictures, &files.pictures);
-        pictures = Some(add_uploaded(&mut draft.catalogue, found, caller, !writes).await?);
-        draft.changes = between(&before, &draft.catalogue);
+    if draft.has_products || !uploads.is_empty() {
+        let found = lease.run(|| find_uploaded(&draft.catalogue, &draft.pictures, &uploads))?;
+        pictures = Some(add_pictures(caller, &mut lease, &mut draft.catalogue, found, !writes).await?);
+        lease.run(|| draft.changes = between(&before, &draft.catalogue))?;
     }
     let has_changes = before != draft.catalogue;
-    let written = if after != newest {
-        let is_repeated = revision(caller, newest).await? == draft.catalogue;
-        Some(is_repeated.then_some(newest).ok_or_else(changed)?)
-    } else if writes && has_changes {
-        Some(write(caller, after, &draft.catalogue).await?)
-    } else {
-        None
+    lease.run(|| drop((before, uploads)))?;
+    if after != newest && revision(caller, newest, &mut lease).await? != draft.catalogue {
+        return Err(changed());
+    }
+    let packed = lease.run(|| (writes && has_changes).then(|| Packed::of(&draft.catalogue)))?;
+    // This frees the catalogue before the leader, which may be this server, unpacks it again.
+    let mut outcome = lease.run(|| Import::new(after, has_changes, draft, pictures))?;
+    outcome.revision = match packed {
+        Some(packed) => Some(write(caller, after, packed).await?),
+        None => (after != newest).then_some(newest),
     };
-    Ok(Import::new(after, written, has_changes, draft, pictures))
+    let mut json = Vec::new();
+    let written = lease.run(|| serde_json::to_writer(Checked(&mut json), &outcome))?;
+    written.map_err(|why| Problem::internal(why.to_string()))?;
+    Ok(leased_response("application/json", json, lease))
+}
+
+/// Pictures are decoded on other threads, so their memory is taken beforehand.
+async fn add_pictures(
+    caller: &Caller,
+    lease: &mut Lease,
+    catalogue: &mut Catalogue,
+    found: FoundPictures,
+    is_dry: bool,
+) -> Result<Outcome, Problem> {
+    let bytes = lease.run(|| memory_to_add(&found))?;
+    lease.grow(bytes)?;
+    let outcome = add_uploaded(catalogue, found, caller, is_dry).await?;
+    lease.shrink(bytes);
+    Ok(outcome)
 }
 
 fn refusal(why: &str, errors: &[impl ToString]) -> Problem {
@@ -304,7 +363,8 @@ async fn put_product_picture(
     Path(sku): Path<String>,
     body: Body,
 ) -> Result<Json<ProductPicture>, Problem> {
-    let (newest, turn) = room.enter(&caller).await?;
+    let (newest, turn, mut lease) = room.enter(&caller).await?;
+    lease.grow(PICTURE_BYTES_MAX)?;
     let bytes = axum::body::to_bytes(body, PICTURE_BYTES_MAX).await.map_err(|_| {
         let detail = format!(
             "the picture was cut off, or has more than {} MiB",
@@ -313,18 +373,21 @@ async fn put_product_picture(
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail)
     })?;
     in_turn(turn, async move || {
-        set_picture(&caller, newest, &sku, FileBytes(bytes)).await
+        set_picture(&caller, lease, newest, &sku, FileBytes(bytes))
+            .await
+            .map(Json)
     })
     .await
 }
 
 async fn set_picture(
     caller: &Caller,
+    mut lease: Lease,
     after: u64,
     sku: &str,
     file: FileBytes,
 ) -> Result<ProductPicture, Problem> {
-    let mut catalogue = revision(caller, after).await?;
+    let mut catalogue = revision(caller, after, &mut lease).await?;
     let pictures = |catalogue: &Catalogue| {
         let product = catalogue.product(sku).map(|product| product.pictures.clone());
         product.ok_or_else(|| Problem::not_found(format!("the catalogue has no product {sku:?}")))
@@ -338,7 +401,7 @@ async fn set_picture(
         pictures: BTreeMap::from([(sku.to_owned(), vec![source])]),
         ..FoundPictures::default()
     };
-    let outcome = add_uploaded(&mut catalogue, found, caller, false).await?;
+    let outcome = add_pictures(caller, &mut lease, &mut catalogue, found, false).await?;
     if let Some(one) = outcome.problems.first() {
         return Err(Problem::invalid(
             "body",
@@ -349,25 +412,42 @@ async fn set_picture(
     let revision = if now == before {
         after
     } else {
-        write(caller, after, &catalogue).await?
+        write(caller, after, lease.run(move || Packed::of(&catalogue))?).await?
     };
     let picture = now.into_iter().next().unwrap_or_default();
     Ok(ProductPicture { picture, revision })
 }
 
 /// The catalogue of a revision; that of revision 0 is empty.
-async fn revision(caller: &Caller, number: u64) -> Result<Catalogue, Problem> {
+async fn revision(caller: &Caller, number: u64, lease: &mut Lease) -> Result<Catalogue, Problem> {
     match number {
         0 => Ok(Catalogue::default()),
-        number => Ok(read(caller, number).await?.1),
+        number => {
+            let (_, packed) = download(caller, number, lease).await?;
+            open(packed, lease)
+        }
+    }
+}
+
+/// A catalogue as the leader takes it.
+struct Packed {
+    bytes: Bytes,
+    note: String,
+}
+
+impl Packed {
+    fn of(catalogue: &Catalogue) -> Packed {
+        Packed {
+            bytes: pack(catalogue).into(),
+            note: serde_json::to_string(&Sizes::of(catalogue)).unwrap_or_default(),
+        }
     }
 }
 
 /// Writes the revision that follows `after`, and returns its number. The leader refuses it if another one has followed.
-async fn write(caller: &Caller, after: u64, catalogue: &Catalogue) -> Result<u64, Problem> {
-    let note = serde_json::to_string(&Sizes::of(catalogue)).unwrap_or_default();
+async fn write(caller: &Caller, after: u64, Packed { bytes, note }: Packed) -> Result<u64, Problem> {
     let mut reply = v1::WriteCatalogueReply::default();
-    for (part, content, last) in document_parts(&pack(catalogue).into()) {
+    for (part, content, last) in document_parts(&bytes) {
         let request = v1::WriteCatalogueRequest {
             timeout_us: 0,
             after,

@@ -1,5 +1,7 @@
 //! The JSON that says what an import does.
 
+use std::collections::BTreeMap;
+
 use rebound_pictures::Outcome;
 use rebound_shelf::changes::{Change, Found};
 use rebound_shelf::import::{Draft, Kind, TableReport};
@@ -12,7 +14,7 @@ pub(super) struct Import {
     /// The revision on which the import builds; 0: there is none. Give it as `after` to confirm a preview.
     after: u64,
     /// The revision that the import has written; null in a preview, and if nothing changes.
-    revision: Option<u64>,
+    pub revision: Option<u64>,
     /// False if the catalogue has this content already.
     has_changes: bool,
     /// How each table was understood.
@@ -68,6 +70,8 @@ struct ImportChange {
     added: ImportItems,
     removed: ImportItems,
     changed: ImportItems,
+    /// For each field, such as `brand`: how many of the changed items differ in it.
+    changed_fields: BTreeMap<String, usize>,
     /// True if more than half of the list goes. The file may be incomplete: ask before confirming.
     drops_most: bool,
 }
@@ -124,13 +128,7 @@ struct PictureProblem {
 }
 
 impl Import {
-    pub(super) fn new(
-        after: u64,
-        revision: Option<u64>,
-        has_changes: bool,
-        draft: Draft,
-        pictures: Option<Outcome>,
-    ) -> Import {
+    pub(super) fn new(after: u64, has_changes: bool, draft: Draft, pictures: Option<Outcome>) -> Import {
         let families = pictures.as_ref().map(|_| draft.catalogue.proposed_families());
         let families = families.into_iter().flatten().map(|one| ImportFamily {
             family: one.family,
@@ -150,7 +148,7 @@ impl Import {
         });
         Import {
             after,
-            revision,
+            revision: None,
             has_changes,
             tables: draft.tables.into_iter().map(Into::into).collect(),
             changes: draft.changes.into_iter().map(Into::into).collect(),
@@ -189,6 +187,11 @@ impl From<Change> for ImportChange {
             added: items(change.added),
             removed: items(change.removed),
             changed: items(change.changed),
+            changed_fields: change
+                .changed_fields
+                .into_iter()
+                .map(|(field, count)| (field.name().to_owned(), count))
+                .collect(),
         }
     }
 }
