@@ -49,10 +49,11 @@ pub(super) async fn open_visit(
             return Err(ApiError::invalid("id", "a rep must choose the visit's id"));
         }
     }
+    let store = store_to_open(service, call, &request).await?;
     let open = OpenVisit {
         name: unless_empty(request.name).unwrap_or_else(|| request.id.clone()),
         id: request.id,
-        store: request.store,
+        store,
         rep: request.rep,
         recogniser: request.recogniser,
         date: date("date", &request.date)?.filter(|date| has_begun(service, *date)),
@@ -67,6 +68,24 @@ pub(super) async fn open_visit(
         ErrorCode::NotFound if call.rep().is_some() => CommandError::Conflict { what: "id" }.into(),
         _ => error,
     })
+}
+
+/// The store as the catalogue spells it. A repeated call keeps the spelling that its visit already has.
+async fn store_to_open(
+    service: &ShelfService,
+    call: &CallContext,
+    request: &v1::OpenVisitRequest,
+) -> Result<String, ApiError> {
+    let (environment, given) = (call.environment(), &request.store);
+    let listed = service.catalogues.store_number(environment, given).await?;
+    if listed != *given {
+        let visit = VisitRef::Id(request.id.clone());
+        let known = service.visit(call, request.timeout_us, visit).await;
+        if known.is_ok_and(|view| view.row.record.store == *given) {
+            return Ok(given.clone());
+        }
+    }
+    Ok(listed)
 }
 
 pub(super) async fn add_photos(
@@ -142,10 +161,7 @@ pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> R
         (ID_LABEL, id),
         (STORE_LABEL, record.store),
         (SCENE_LABEL, request.scene),
-        (
-            REPLACES_LABEL,
-            short_name(&request.replaces, NAME_BYTES_MAX).to_owned(),
-        ),
+        (REPLACES_LABEL, short_name(&request.replaces, NAME_BYTES_MAX)),
     ];
     for (key, value) in labels.into_iter().filter(|(_, value)| !value.is_empty()) {
         open.labels.retain(|(other, _)| other != key);
@@ -255,6 +271,24 @@ pub(super) async fn visits(
         }
         query.limit = query.size().min(COMPARED_VISITS_MAX) as u32;
     }
+    // Only the leader has names and newer answers. A list that may be stale does without them.
+    let index = service
+        .catalogues
+        .newest_index(call.environment())
+        .await
+        .unwrap_or_default();
+    // Jobs' labels and earlier builds may have stored visits under the given spelling. Those stay within reach.
+    if let Some(given) = query.store.clone()
+        && let listed = index.catalogue().store_number(&given)
+        && listed != given
+    {
+        let mut first = query.clone();
+        (first.after, first.limit) = (String::new(), 1);
+        let page = service.view(call, request.timeout_us, first).await?;
+        if page.visits.is_empty() {
+            query.store = Some(listed.to_owned());
+        }
+    }
     // The core looks at few past visits at a time.
     let (size, mut scanned, mut rows) = (query.size(), 0, Vec::new());
     let next = loop {
@@ -267,12 +301,6 @@ pub(super) async fn visits(
         }
         (query.after, query.limit) = (next, (size - rows.len()) as u32);
     };
-    // Only the leader has names and newer answers. A list that may be stale does without them.
-    let index = service
-        .catalogues
-        .newest_index(call.environment())
-        .await
-        .unwrap_or_default();
     let mut fresh = 0..FRESH_FINDINGS_MAX;
     let visits = Vec::from_iter(rows.into_iter().map(|mut row| {
         let photos = GetVisitsWithPhotos(std::mem::take(&mut row.record.photo_hashes));
@@ -342,8 +370,9 @@ async fn reply(
     let index = service.catalogues.index(call.environment(), view.catalogue());
     // Reps can go on with their visits while the catalogue is damaged.
     let index = unless_damaged(index.await)?;
+    let store = index.catalogue().store_number(&view.row.record.store);
     Ok(v1::VisitReply {
-        unknown_store: is_unknown_store(&view.row.record.store, index.catalogue()),
+        unknown_store: is_unknown_store(store, index.catalogue()),
         version: view.version,
         photos: view.photos(),
         recogniser: view.recogniser,
