@@ -10,7 +10,7 @@ mod upload;
 use bytes::Bytes;
 
 use limits::DOCUMENT_PART_BYTES_MAX;
-pub use upload::{UPLOAD_FORMAT_FIELD, UploadUri};
+pub use upload::{UPLOAD_FORMAT_FIELD, UPLOAD_OFFSET_FIELD, UploadUri};
 
 /// The `.proto` files as an encoded `FileDescriptorSet`, with comments. Servers describe their calls from it (gRPC
 /// reflection).

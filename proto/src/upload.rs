@@ -6,6 +6,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 
 /// The field that a refusal names if an upload is in no format that recognisers read.
 pub const UPLOAD_FORMAT_FIELD: &str = "content.format";
+/// The field that a refusal names if a part does not begin where its upload goes on.
+pub const UPLOAD_OFFSET_FIELD: &str = "offset";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// The URI of an uploaded photo, `upload:///VISIT/PHOTO`. It names no environment: that is always the reader's.

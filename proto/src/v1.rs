@@ -16385,6 +16385,31 @@ pub struct AddUploadReply {
     pub repeated: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeUploadRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub upload: ::prost::alloc::string::String,
+    /// Where the part begins. Without offset and content, the call only asks how far the upload is.
+    #[prost(uint64, optional, tag = "3")]
+    pub offset: ::core::option::Option<u64>,
+    /// At most 1 MiB.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub content: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UploadProgress {
+    /// The upload's id.
+    #[prost(string, tag = "1")]
+    pub upload: ::prost::alloc::string::String,
+    /// How many bytes have arrived. If that is all, the visit has the photo.
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+    /// The photo's length.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUploadsRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
@@ -16701,6 +16726,47 @@ pub mod uploads_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Uploads", "Add"));
             self.inner.unary(req, path, codec).await
         }
+        /// Begins a resumable upload, in place of the three calls above. The photo's length must be known. The leader forgets the
+        /// upload after an hour without a call, and another leader does not know it.
+        pub async fn begin(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckUploadRequest>,
+        ) -> std::result::Result<tonic::Response<super::UploadProgress>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/rebound.v1.Uploads/Begin");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Uploads", "Begin"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Adds the next part to such an upload. The last part also stores the photo, and adds it to its visit.
+        pub async fn resume(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeUploadRequest>,
+        ) -> std::result::Result<tonic::Response<super::UploadProgress>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Uploads/Resume",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Uploads", "Resume"));
+            self.inner.unary(req, path, codec).await
+        }
         /// How far each photo of a visit is.
         pub async fn list(
             &mut self,
@@ -16839,6 +16905,17 @@ pub mod uploads_server {
             &self,
             request: tonic::Request<super::AddUploadRequest>,
         ) -> std::result::Result<tonic::Response<super::AddUploadReply>, tonic::Status>;
+        /// Begins a resumable upload, in place of the three calls above. The photo's length must be known. The leader forgets the
+        /// upload after an hour without a call, and another leader does not know it.
+        async fn begin(
+            &self,
+            request: tonic::Request<super::CheckUploadRequest>,
+        ) -> std::result::Result<tonic::Response<super::UploadProgress>, tonic::Status>;
+        /// Adds the next part to such an upload. The last part also stores the photo, and adds it to its visit.
+        async fn resume(
+            &self,
+            request: tonic::Request<super::ResumeUploadRequest>,
+        ) -> std::result::Result<tonic::Response<super::UploadProgress>, tonic::Status>;
         /// How far each photo of a visit is.
         async fn list(
             &self,
@@ -17069,6 +17146,96 @@ pub mod uploads_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AddSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Uploads/Begin" => {
+                    #[allow(non_camel_case_types)]
+                    struct BeginSvc<T: Uploads>(pub Arc<T>);
+                    impl<
+                        T: Uploads,
+                    > tonic::server::UnaryService<super::CheckUploadRequest>
+                    for BeginSvc<T> {
+                        type Response = super::UploadProgress;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckUploadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Uploads>::begin(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BeginSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Uploads/Resume" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeSvc<T: Uploads>(pub Arc<T>);
+                    impl<
+                        T: Uploads,
+                    > tonic::server::UnaryService<super::ResumeUploadRequest>
+                    for ResumeSvc<T> {
+                        type Response = super::UploadProgress;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeUploadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Uploads>::resume(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -14,6 +14,10 @@ impl Locks {
         self.of(environment).lock_owned().await
     }
 
+    pub fn try_lock(&self, environment: &str) -> Option<OwnedMutexGuard<()>> {
+        self.of(environment).try_lock_owned().ok()
+    }
+
     fn of(&self, environment: &str) -> Arc<Mutex<()>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, lock| Arc::strong_count(lock) > 1);

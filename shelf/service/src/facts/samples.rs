@@ -294,7 +294,7 @@ impl Facts {
             .await?
             .tally();
         if span.has_sums()
-            && let Ok(_writing) = self.writing.try_lock()
+            && let Some(_writing) = self.writing.try_lock(environment)
         {
             let store = async {
                 let mut day = self.day(environment, date).await?;
