@@ -158,6 +158,15 @@ test-arm: test-tools quick worker-aarch64 ## The worker's archive for arm64 unde
 test-web: test-tools quick ## The tests of the HTTP API and of the pages alone; PYTEST_FLAGS="-k jobs" chooses some
 	@$(ENV) $(PYTEST) tests/web $(PYTEST_FLAGS)
 
+.PHONY: test-browsers
+test-browsers: test-tools quick ## One visit of a rep in WebKit and in Firefox; installs both
+	@bash deploy/setup.sh browsers
+	@$(ENV) xvfb-run --auto-servernum $(PYTEST) tests/web/other_browsers.py $(PYTEST_FLAGS)
+
+.PHONY: fuzz-phones
+fuzz-phones: test-tools quick ## Two tenants on one phone with a bad network, in Chromium, for SEEDS=100 seeds from FIRST
+	@$(ENV) REBOUND_SEEDS=$(FIRST):$(SEEDS) $(PYTEST) tests/web/test_phone_storms.py $(PYTEST_FLAGS)
+
 .PHONY: openapi
 openapi: quick ## Writes docs/openapi.json anew from the routes, and from it the types of the client for Python
 	@$(ENV) $(PYTEST) -q tests/web/test_door.py -k committed_openapi --write-openapi

@@ -4,6 +4,7 @@
 #   deploy/setup.sh system           packages to build and run; without root, prints the command that installs them
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
 #   deploy/setup.sh programs         Chromium, age, faketime and ip, for the tests that need them; as root only
+#   deploy/setup.sh browsers         WebKit, Firefox and their drivers, for make test-browsers
 #   deploy/setup.sh nextest          cargo-nextest, which runs the tests of Rust
 #   deploy/setup.sh monitoring       Prometheus, promtool, grpcurl and a parser of Nagios' output, for their tests
 #   deploy/setup.sh s3               SeaweedFS, a real S3 server, for the tests of uploads; needs micromamba
@@ -110,6 +111,18 @@ setup_programs() {
   command -v openssl >/dev/null || missing+=(openssl)
   command -v ip >/dev/null || missing+=(iproute2)
   install_packages "${missing[@]}"
+}
+
+# Installs WebKit and Firefox with their drivers. Debian lacks Firefox's, so that one is from conda-forge.
+setup_browsers() {
+  local missing=()
+  command -v WebKitWebDriver >/dev/null || missing+=(webkit2gtk-driver)
+  command -v firefox-esr >/dev/null || command -v firefox >/dev/null || missing+=(firefox-esr)
+  command -v xvfb-run >/dev/null || missing+=(xvfb xauth)
+  install_packages "${missing[@]}"
+  if command -v geckodriver >/dev/null || [ -x "$CACHE/browsers/bin/geckodriver" ]; then return 0; fi
+  command -v micromamba >/dev/null || fail "geckodriver is missing; install it, or micromamba"
+  micromamba create --yes --quiet --prefix "$CACHE/browsers" --channel conda-forge geckodriver
 }
 
 # Unpacks Debian's Prometheus into the cache: to install it would start a service. grpcurl is from conda-forge, if
@@ -352,6 +365,7 @@ case "${1:-}" in
   system) setup_system ;;
   campaigns) setup_campaigns ;;
   programs) setup_programs ;;
+  browsers) setup_browsers ;;
   nextest) setup_nextest ;;
   monitoring) setup_monitoring ;;
   s3) setup_s3 ;;

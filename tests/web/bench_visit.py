@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 from harness import temporary_cluster
 from PIL import Image
 from playwright.sync_api import expect, sync_playwright
+from reps import use_link
 
 PHOTOS = 12
 
@@ -41,7 +42,7 @@ def done(visits: int) -> None:
         assert len(photos) == PHOTOS
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
         page = browser.new_page(viewport={"width": 360, "height": 740})
-        page.goto(cluster.run("web", "--user", "rep", "--role", "rep", "--url", cluster.url, "--quiet").strip())
+        use_link(page, cluster.run("web", "--user", "rep", "--role", "rep", "--url", cluster.url, "--quiet").strip())
         for number in range(visits):
             page.get_by_role("link", name="New visit").click()
             page.get_by_role("button").filter(has_text="S0001").click()

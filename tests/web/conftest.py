@@ -1,13 +1,17 @@
 """Fixtures of the tests of HTTP and of the pages. tests/README.md says how to run them."""
 
 import contextlib
+import os
 import shutil
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 from harness import PROGRAMS, ROOT, Cluster, need
+from network import Network
 from playwright.sync_api import Browser, Page, expect, sync_playwright
+from reps import Tenant
 
 AXE = ROOT / "node_modules/axe-core/axe.min.js"
 # Options of a browser context with the screen of a small phone, and with that of a laptop.
@@ -87,7 +91,7 @@ def new_page(browser: Browser) -> Iterator[Callable[..., Page]]:
 
         def open_page(**options: Any) -> Page:  # noqa: ANN401
             page = stack.enter_context(browser.new_context(**options)).new_page()
-            page.on("pageerror", lambda error: errors.append(str(error)))
+            page.context.on("weberror", lambda error: errors.append(str(error.error)))
             page.on("console", lambda line: errors.append(line.text) if "Security Policy" in line.text else None)
             return page
 
@@ -118,3 +122,33 @@ def check_accessibility() -> Callable[[Page], None]:
         assert not [(one["id"], node["html"], node["failureSummary"]) for one in found for node in one["nodes"]]
 
     return check
+
+
+@pytest.fixture
+def step(check_accessibility: Callable[[Page], None]) -> Callable[[Page, str], None]:
+    """Checks a screen: it meets WCAG AA, and is no wider than the phone."""
+
+    def check(page: Page, name: str) -> None:
+        if folder := os.environ.get("REBOUND_SCREENSHOTS"):
+            page.screenshot(path=Path(folder, f"rep-{name}.png"))
+        check_accessibility(page)
+        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["viewport"]["width"]
+
+    return check
+
+
+@pytest.fixture
+def network(cluster: Cluster) -> Iterator[Network]:
+    urls = [cluster.url] if cluster.pages_from_tree else [server.url for server in cluster.servers]
+    with contextlib.closing(Network(urls)) as made:
+        yield made
+
+
+@pytest.fixture
+def north(cluster: Cluster, network: Network) -> Tenant:
+    return Tenant(cluster, network.url)
+
+
+@pytest.fixture
+def south(cluster: Cluster, network: Network) -> Tenant:
+    return Tenant(cluster, network.url)

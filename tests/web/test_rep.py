@@ -1,59 +1,19 @@
 """The rep's page in Chromium with a phone's screen. REBOUND_SCREENSHOTS=FOLDER saves a picture of each step."""
 
 import json
-import os
 import re
 from collections.abc import Callable
 from io import BytesIO
 from pathlib import Path
 
-import pytest
 from conftest import PHONE
 from harness import Cluster, until
 from PIL import Image, ImageFilter
 from playwright.sync_api import Page, Route, expect
+from reps import READ_MS, jpeg, link, open_visit, take, tiles, use_link
 
 NewPage = Callable[..., Page]
-Check = Callable[[Page], None]
-READ_MS = 120_000
 MARKUP = '<img src=x onerror="throw 1">&amp;'
-
-
-@pytest.fixture
-def step(check_accessibility: Check) -> Callable[[Page, str], None]:
-    """Checks a screen: it meets WCAG AA, and is no wider than the phone."""
-
-    def check(page: Page, name: str) -> None:
-        if folder := os.environ.get("REBOUND_SCREENSHOTS"):
-            page.screenshot(path=Path(folder, f"rep-{name}.png"))
-        check_accessibility(page)
-        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["viewport"]["width"]
-
-    return check
-
-
-def link(cluster: Cluster, environment: str) -> str:
-    words = ["web", "--user", "rep-1", "--role", "rep", "--environment", environment, "--url", cluster.url]
-    return str(json.loads(cluster.run(*words, "-o", "json"))["url"])
-
-
-def open_visit(page: Page, store: str) -> str:
-    """Chooses a store, and returns the id of the new visit."""
-    page.locator("a[href='#new']").click()
-    page.get_by_role("searchbox").fill(store)
-    page.get_by_role("button").filter(has_text=store).first.click()
-    page.wait_for_url(re.compile("#visit="))
-    return page.url.split("=")[-1]
-
-
-def take(page: Page, photo: Path, button: str = "Take photo") -> None:
-    with page.expect_file_chooser() as camera:
-        page.get_by_role("button", name=button, exact=True).first.click()
-    camera.value.set_files(photo)
-
-
-def tiles(page: Page, state: str, count: int) -> None:
-    expect(page.locator(f".tiles [data-state{state and '='}{state}]")).to_have_count(count, timeout=READ_MS)
 
 
 def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
@@ -67,7 +27,7 @@ def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
     page, api, urls = new_page(**PHONE), cluster.client(), set()
     page.on("request", lambda request: urls.add(request.url))
 
-    page.goto(link(cluster, "default"))
+    use_link(page, link(cluster, "default"))
     expect(page.get_by_text("No visits in the last two weeks.")).to_be_visible()
     page.wait_for_selector("html[data-kept]")
     step(page, "1-visits")
@@ -85,13 +45,13 @@ def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
     expect(page.locator(".sent-back")).to_contain_text("Photo 2: ", timeout=READ_MS)
     step(page, "4-sent-back")
 
-    # The server takes the next photo, but its answer is lost in a dead spot.
+    # The server takes a part of the next photo, but its answer is lost in a dead spot.
     def lose_answer(route: Route) -> None:
-        assert route.fetch().status == 201
+        assert route.fetch().status == 204
         page.context.set_offline(True)
         route.abort()
 
-    page.context.route(re.compile(r"/photos/.*\?replaces="), lose_answer, times=1)
+    page.context.route(re.compile("/v1/uploads/"), lose_answer, times=1)
     take(page, photos[1], "Take again")
     expect(page.get_by_text("1 photo is saved on this phone.")).to_be_visible()
     for photo in photos[2:]:
@@ -105,7 +65,7 @@ def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
 
     page.get_by_role("button", name="Done").click()
     expect(page.get_by_text("photos read. The report follows.")).to_be_visible()
-    with page.expect_response(lambda response: "/photos/" in response.url and response.ok):
+    with page.expect_response(lambda response: "/v1/uploads/" in response.url and response.ok):
         page.context.set_offline(False)
     cluster.leader().kill()
     expect(page.locator(".report")).to_be_visible(timeout=READ_MS)
@@ -162,7 +122,7 @@ def test_a_question_is_answered_with_a_tap_in_german_and_in_the_dark(
         must_stock.write_text(must_stock.read_text() + f"S0001,{twin},1,0,,\n")
     cluster.run(*here, "catalogue", "import", *tmp_path.glob("*.csv"))
     page = new_page(**PHONE, locale="de-DE", color_scheme="dark")
-    page.goto(link(cluster, environment))
+    use_link(page, link(cluster, environment))
     visit = open_visit(page, "S0001")
     page.locator("input[multiple]").set_input_files(sorted(tmp_path.glob("visit-0001/*.jpg"))[:2])
     tiles(page, "good", 2)
@@ -190,22 +150,23 @@ def test_photos_are_shrunk_and_turned_and_other_files_are_explained(
     exif[0x0112], exif[0x010F] = 6, "a phone's maker"
     Image.effect_noise((4000, 3000), 30).save(tmp_path / "large.jpg", exif=exif)
     (tmp_path / "notes.jpg").write_text("no photo")
-    phone.goto(link(cluster, environment))
-    visit = open_visit(phone, MARKUP)
+    use_link(phone, link(cluster, environment))
+    visit = open_visit(phone, MARKUP, is_known=False)
     expect(phone.get_by_role("heading", level=1)).to_have_text(MARKUP)
 
     take(phone, tmp_path / "notes.jpg")
     expect(phone.get_by_role("alert")).to_contain_text("not a photo")
-    with phone.expect_response(re.compile("/photos/")) as upload:
-        take(phone, tmp_path / "large.jpg")
-    stored = cluster.client("reader", environment).get(upload.value.url).content
+    take(phone, tmp_path / "large.jpg")
+    api, url = cluster.client("reader", environment), f"/v1/visits/{visit}/photos"
+    [photo] = until("the photo arrives", lambda: api.get(url).json().get("photos"), 60)
+    stored = api.get(f"{url}/{photo['id']}").content
     assert Image.open(BytesIO(stored)).size == (1920, 2560)
     assert b"maker" not in stored
 
     phone.locator(".tiles button").click()
     with phone.expect_response(lambda response: response.request.method == "DELETE"):
         phone.get_by_role("button", name="Remove").click()
-    listed = cluster.client("reader", environment).get(f"/v1/visits/{visit}/photos").json()["photos"]
+    listed = api.get(url).json()["photos"]
     assert [photo["state"] for photo in listed] == ["deleted"]
 
 
@@ -213,8 +174,8 @@ def test_a_refused_photo_holds_back_done_until_the_rep_decides(
     cluster: Cluster, environment: str, phone: Page, tmp_path: Path
 ) -> None:
     Image.effect_noise((640, 480), 30).save(tmp_path / "photo.jpg")
-    phone.goto(link(cluster, environment))
-    visit = open_visit(phone, "S1")
+    use_link(phone, link(cluster, environment))
+    visit = open_visit(phone, "S1", is_known=False)
     too_large = {"status": 413, "detail": "too large for this proxy"}
     phone.context.route(re.compile("/photos/"), lambda route: route.fulfill(status=413, json=too_large), times=1)
     take(phone, tmp_path / "photo.jpg")
@@ -234,7 +195,7 @@ def test_an_operator_adds_a_rep_whose_link_works_once_and_revokes_her(
 ) -> None:
     operator, rep, late = (new_page(**PHONE) for _ in range(3))
     words = ["--user", "boss", "--role", "operator", "--environment", environment, "--url", cluster.url]
-    operator.goto(json.loads(cluster.run("web", *words, "-o", "json"))["url"])
+    use_link(operator, json.loads(cluster.run("web", *words, "-o", "json"))["url"])
     operator.get_by_role("button", name="Add a person").click()
     operator.get_by_label("Name").fill("rep-2")
     operator.get_by_role("button", name="Make the link").click()
@@ -244,9 +205,10 @@ def test_an_operator_adds_a_rep_whose_link_works_once_and_revokes_her(
     expect(person).to_be_visible()
     step(operator, "13-people")
 
-    rep.goto(url)
+    use_link(rep, url)
     expect(rep.get_by_role("link", name="New visit")).to_be_visible()
     late.goto(url)
+    late.get_by_role("button", name="Sign in").click()
     expect(late.get_by_role("alert")).to_contain_text("used already")
     step(late, "14-link-used")
 
@@ -256,3 +218,14 @@ def test_an_operator_adds_a_rep_whose_link_works_once_and_revokes_her(
     cluster.settle()
     rep.reload()
     expect(rep.get_by_role("heading", name="Sign in")).to_be_visible()
+
+
+def test_a_refused_photo_can_be_taken_again(north, phone: Page, tmp_path: Path) -> None:
+    visit = north.begin_visit(phone)
+    (tmp_path / "broken.jpg").write_bytes(jpeg(400)[:40])
+    (tmp_path / "whole.jpg").write_bytes(jpeg(400))
+    take(phone, tmp_path / "broken.jpg")
+    phone.locator(".tiles [data-state=refused] button").click()
+    take(phone, tmp_path / "whole.jpg", "Take again")
+    north.receives(visit, 400)
+    expect(phone.get_by_text("has refused a photo")).to_be_hidden()

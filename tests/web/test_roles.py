@@ -69,11 +69,16 @@ CASES = {
     "GET /v1/visits/{id}": Case(READ_REPORT),
     "POST /v1/visits/{id}/done": Case(VISIT),
     "GET /v1/visits/{id}/report": Case(READ_REPORT),
+    "GET /v1/visits/{id}/state": Case(READ_REPORT),
     "GET /v1/visits/{id}/events": Case(READ_REPORT),
     "POST /v1/visits/{id}/shares": Case(VISIT, (201,)),
     "PUT /v1/visits/{id}/answers/{action}": Case(VISIT, request={"json": {"verdict": "not-possible"}}),
     "GET /v1/visits/{id}/photos": Case(READ_REPORT),
     "PUT /v1/visits/{id}/photos/{photo}": Case(VISIT, request={"content": PICTURE}),
+    "OPTIONS /v1/visits/{id}/photos/{photo}/uploads": Case(ANYBODY, (204,)),
+    "POST /v1/visits/{id}/photos/{photo}/uploads": Case(VISIT, (201,), {"headers": {"Upload-Length": "9"}}),
+    "HEAD /v1/uploads/{upload}": Case(VISIT, (404,), names={"upload": "missing"}),
+    "PATCH /v1/uploads/{upload}": Case(VISIT, (404,), {"headers": {"Upload-Offset": "0"}}, {"upload": "missing"}),
     "GET /v1/visits/{id}/photos/{photo}": Case(READ_REPORT),
     "DELETE /v1/visits/{id}/photos/{photo}": Case(VISIT, (204, 404), names={"photo": "missing"}),
     "DELETE /v1/visits/{id}/photos": Case(VISIT, (204,), names={"id": "empty"}),
@@ -170,6 +175,7 @@ class World:
         url = path.format(**names).format(caller=role, **self.names)
         request = dict(case.request)
         request["params"] = {name: str(value).format(**names) for name, value in request.get("params", {}).items()}
+        headers |= request.pop("headers", {})
         if token := self.tokens.get((role, environment)):
             headers["Authorization"] = f"Bearer {token}"
         return [answer(client, method, url, headers=headers, **request) for client in self.clients]
@@ -221,7 +227,7 @@ def test_a_route_serves_its_roles_and_no_other_environment(world: World, route: 
         if not sees_all:
             # Ids are per environment, so what the other environment owns is simply not there.
             names_a_thing = re.search(r"/(visits|jobs|pictures|catalogues|products)/\{|story", route)
-            missing = (404,) if names_a_thing and route != "PUT /v1/visits/{id}" else ()
+            missing = (404,) if names_a_thing and not is_public and route != "PUT /v1/visits/{id}" else ()
             statuses = (missing or case.statuses) if may_call else refusal + missing
             check(f"a foreign {role}", world.call(route, role, world.other), statuses, False)
         if (role, route) == ("monitor", "POST /v1/session/links"):
@@ -233,9 +239,16 @@ def test_a_route_serves_its_roles_and_no_other_environment(world: World, route: 
     assert not wrong, "\n".join(wrong)
 
 
-@pytest.mark.parametrize("route", [route for route in CASES if not route.startswith("GET")])
+@pytest.mark.parametrize("route", [route for route in CASES if not route.startswith(("GET", "HEAD", "OPTIONS"))])
 def test_a_page_of_another_origin_changes_nothing(world: World, route: str) -> None:
     cookie = f"rebound={world.tokens['admin', world.own]}"
     for foreign in ({"Sec-Fetch-Site": "cross-site"}, {"Origin": "http://127.0.0.1:1"}):
         answers = world.call(route, "stranger", world.own, Cookie=cookie, **foreign)
         assert [status for status, _ in answers] == [403, 403]
+
+
+def test_no_route_serves_a_request_that_names_somebody_else(world: World) -> None:
+    for route in (route for route, case in CASES.items() if case.roles != ANYBODY):
+        for person in (f"{world.other}/{SECRET}-admin", f"{world.own}/{SECRET}-rep"):
+            answers = world.call(route, "admin", world.own, **{"Rebound-Person": person})
+            assert [status for status, _ in answers] == [401, 401], route

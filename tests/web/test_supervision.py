@@ -16,6 +16,7 @@ from PIL import Image, ImageDraw
 from playwright.sync_api import Page, Route, expect
 from rebound_client import Client, Visit
 from rebound_client.client import Scene
+from reps import use_link
 from test_office import DETECTOR, MARKUP, jpeg, settle, sign_in, write
 
 OURS = [f"our{at}" for at in range(10)]
@@ -126,7 +127,7 @@ def test_open_questions_show_everywhere_until_they_are_answered(
     step(office, "overview")
 
     words = ["web", "--user", "page-rep", "--role", "rep", "--environment", team.environment, "-o", "json"]
-    rep.goto(json.loads(team.cluster.run(*words, "--url", team.cluster.url))["url"])
+    use_link(rep, json.loads(team.cluster.run(*words, "--url", team.cluster.url))["url"])
     expect(rep.locator("main li")).to_contain_text(re.compile(f"Northmart.*{counts}"))
     expect(rep.locator(".badge.warn")).to_have_text("8 to answer")
     step(rep, "rep-list")

@@ -1,0 +1,289 @@
+"""The rep's page on phones whose storage, camera, clock or network goes wrong."""
+
+import datetime
+import re
+from collections import Counter
+from io import BytesIO
+
+import pytest
+from conftest import PHONE
+from harness import until
+from PIL import Image
+from playwright.sync_api import expect
+from reps import choose, jpeg, tiles
+
+WATCH_DATABASE = """const open = IDBFactory.prototype.open;
+IDBFactory.prototype.open = function (...given) {
+  if (window.isBroken) throw new DOMException("lost", "UnknownError");
+  const request = open.apply(this, given);
+  request.addEventListener("success", () => (window.database = request.result));
+  return request;
+};"""
+FILL_PHONE = """() => {
+  IDBObjectStore.prototype.put = IDBObjectStore.prototype.add = () => {
+    throw new DOMException("full", "QuotaExceededError");
+  };
+}"""
+DELETE_DATABASE = """() => new Promise((resolve) => {
+  window.database?.close();
+  indexedDB.deleteDatabase("rebound").onsuccess = () => resolve();
+})"""
+
+
+@pytest.mark.parametrize("drop", ["database.close()", DELETE_DATABASE], ids=["closed", "deleted"])
+def test_a_dropped_database_is_opened_again(north, network, phone, drop):
+    phone.add_init_script(WATCH_DATABASE)
+    visit = north.begin_visit(phone)
+    network.cut()
+    choose(phone, 400)
+    tiles(phone, "saved", 1)
+    phone.evaluate(drop)
+    choose(phone, 401)
+    tiles(phone, "saved", 2)
+    phone.reload()
+    network.heal()
+    north.receives(visit, 400, 401)
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause"),
+    [("isBroken = true; database.close()", "does not let this page save"), (FILL_PHONE, "The phone is full")],
+    ids=["broken", "full"],
+)
+def test_a_photo_that_cannot_be_saved_is_sent_directly(north, network, phone, step, fault, cause):
+    phone.add_init_script(WATCH_DATABASE)
+    visit = north.begin_visit(phone)
+    network.cut()
+    phone.evaluate(fault)
+    choose(phone, 400)
+    expect(phone.get_by_text(cause)).to_be_visible()
+    tiles(phone, "unsaved", 1)
+    step(phone, "unsaved")
+    network.heal()
+    north.receives(visit, 400)
+    expect(phone.get_by_text(cause)).to_be_hidden()
+
+
+def test_photos_that_went_with_the_database_are_named(north, network, phone, step):
+    north.begin_visit(phone)
+    network.loses_answer = lambda method, path: method != "GET"
+    choose(phone, 400, 401)
+    tiles(phone, "saved", 2)
+    phone.goto(f"{network.url}/healthz")
+    phone.evaluate(DELETE_DATABASE)
+    phone.goto(f"{network.url}/rep")
+    expect(phone.get_by_role("alert")).to_contain_text(re.compile("2 photos are missing.*400.jpg.*401.jpg"))
+    step(phone, "missing")
+    phone.get_by_role("button", name="Understood").click()
+    expect(phone.get_by_role("alert")).to_be_hidden()
+
+
+def test_a_reload_at_the_first_tile_keeps_all_eight_photos(north, phone):
+    visit = north.begin_visit(phone)
+    with phone.expect_navigation():
+        phone.evaluate("""() => new MutationObserver((_, observer) => {
+          if (document.querySelector(".tiles [data-state]")) location.reload(observer.disconnect());
+        }).observe(document.body, {childList: true, subtree: true})""")
+        choose(phone, *range(2000, 2008), height=1000)
+    north.receives(visit, *range(2000, 2008))
+
+
+def test_what_an_earlier_release_has_queued_arrives(north, network, phone):
+    north.sign_in(phone)
+    phone.goto(f"{network.url}/healthz")
+    phone.evaluate(
+        """([environment, bytes]) => new Promise((resolve) => (indexedDB.open("rebound", 1).onsuccess = ({target}) => {
+          const outbox = target.result.transaction("outbox", "readwrite").objectStore("outbox");
+          const all = {owner: JSON.stringify([environment, "rep-1"]), visit: "v", method: "PUT"};
+          const jpeg = new Uint8Array(bytes).buffer;
+          outbox.add({...all, kind: "open", url: "/v1/visits/v", json: {store: "101", date: "2026-01-05"}});
+          outbox.add({...all, kind: "photo", url: "/v1/visits/v/photos/p", subject: "p", jpeg});
+          outbox.add({...all, kind: "done", url: "/v1/visits/v/done", method: "POST"});
+          outbox.transaction.oncomplete = () => resolve();
+        }))""",
+        [north.environment, list(jpeg(40))],
+    )
+    phone.goto(f"{network.url}/rep")
+    until("the visit is complete", lambda: north.visits().get("v", {}).get("state") == "complete")
+    assert north.widths("v") == [40]
+
+
+def test_a_slow_upload_shows_progress_and_goes_on_where_it_broke_off(north, network, phone, step):
+    visit = north.begin_visit(phone)
+    network.bytes_a_second, network.cut_at = 64_000 / 8, 70_000
+    choose(phone, 500)
+    expect(phone.locator(".tiles")).to_contain_text(re.compile(r"Sending \d+%"))
+    step(phone, "progress")
+    tiles(phone, "saved", 1)
+    phone.reload()
+    network.heal()
+    north.receives(visit, 500)
+    assert 70_000 < network.sent < len(north.photos(visit)[0]) + 10_000
+
+
+def test_a_server_without_tus_gets_the_whole_photo(north, network, phone):
+    visit = north.begin_visit(phone)
+    network.change_path = lambda path: path.replace("/uploads", "/unknown")
+    choose(phone, 400)
+    north.receives(visit, 400)
+
+
+def test_a_portal_neither_refuses_nor_confirms_a_photo_nor_signs_her_out(north, network, phone):
+    visit, statuses = north.begin_visit(phone), [403, 401, 404, 200, 302, 511]
+    for count, status in enumerate(statuses, 1):
+        network.portal = status
+        choose(phone, status)
+        expect(phone.get_by_text("This Wi-Fi may want a sign-in")).to_be_visible()
+        tiles(phone, "saved", 1)
+        network.heal()
+        north.receives(visit, *statuses[:count])
+
+
+def test_her_stores_are_found_offline_and_an_unknown_one_takes_a_second_tap(north, network, phone, step):
+    rows = "".join(f"A{number:04},Market {number},\n" for number in range(5100))
+    north.import_stores(f"store,name,rep\n{rows}Z1,Café Zuid,rep-1\n", 1)
+    north.sign_in(phone)
+    phone.wait_for_load_state("networkidle")
+    network.cut()
+    phone.reload()
+    phone.get_by_role("link", name="New visit").click()
+    expect(phone.get_by_text("There are more stores.")).to_be_visible()
+    for typed, found in [("cafe", "Café Zuid"), ("market 4321", "A4321"), ("Nowhere", "not listed")]:
+        phone.get_by_role("searchbox").fill(typed)
+        expect(phone.locator(".stores button")).to_have_text([re.compile(found)])
+    phone.locator(".stores button").click()
+    expect(phone.get_by_role("dialog")).to_contain_text("knows no store “Nowhere”")
+    step(phone, "unknown-store")
+    phone.get_by_role("button", name="Use this number").click()
+    network.heal()
+    assert [visit["store"] for visit in until("the visit arrives", north.visits).values()] == ["Nowhere"]
+
+
+def test_her_list_reads_all_its_pages(north, network, phone):
+    for visit in "abc":
+        north.api.put(f"/v1/visits/{visit}", json={"store": "101", "rep": "rep-1"}).raise_for_status()
+    network.change_path = lambda path: path.replace("limit=500", "limit=2")
+    north.sign_in(phone)
+    expect(phone.locator("main li")).to_have_count(3)
+
+
+def publish_release(network):
+    """The servers now have a release in which two modules have changed together."""
+
+    def change(path, body):
+        body = body.replace(b"StorePicker", b"StoreChooser").replace(b'"New visit"', b'"Begin a visit"')
+        return body.replace(b"/assets/@", b"/assets/@next-") if "/@" not in path or "/@next-" in path else body
+
+    network.change_body, network.change_path = (change, lambda path: path.replace("/@next-", "/@"))
+
+
+def test_a_release_arrives_whole(north, network, phone):
+    north.sign_in(phone)
+    publish_release(network)
+    lost = []
+    network.loses_answer = lambda method, path: path.endswith("/stores.js") and not lost.append(path)
+    phone.reload()
+    until("one file of the release is lost", lambda: lost)
+    phone.reload()
+    expect(phone.get_by_role("link", name="New visit")).to_be_visible()
+
+    network.loses_answer = lambda method, path: False
+    phone.add_init_script("setInterval(() => dispatchEvent(new Event('online')), 1000)")
+    phone.reload(wait_until="commit")
+    expect(phone.get_by_role("link", name="Begin a visit")).to_be_visible()
+    network.cut()
+    phone.reload()
+    expect(phone.get_by_role("link", name="Begin a visit")).to_be_visible()
+
+
+def test_a_page_with_a_lost_file_says_so_and_loads_again(network, desktop):
+    network.loses_answer = lambda method, path: path.endswith("/ui.js")
+    desktop.goto(f"{network.url}/signin")
+    expect(desktop.get_by_role("alert")).to_contain_text("has not arrived whole")
+    network.heal()
+    expect(desktop.get_by_role("heading", name="Sign in")).to_be_visible()
+
+
+def test_a_page_loads_while_two_of_three_servers_have_another_release(network, desktop):
+    asked = Counter()
+
+    def to_next_server(path):
+        asked[path] += 1
+        return path.replace("/@", "/@other-") if asked[path] < 3 else path
+
+    network.change_path = to_next_server
+    desktop.goto(f"{network.url}/signin")
+    expect(desktop.get_by_role("heading", name="Sign in")).to_be_visible()
+    assert (asked["/signin"], {count for path, count in asked.items() if path.endswith(".js")}) == (1, {3})
+
+
+def test_report_and_map_show_behind_a_proxy_that_holds_events_back(north, network, phone, desktop):
+    network.holds_events = True
+    visit = north.begin_visit(phone)
+    choose(phone, 400)
+    north.receives(visit, 400)
+    north.api.post(f"/v1/visits/{visit}/done").raise_for_status()
+    expect(phone.locator(".report")).to_be_visible()
+    expect(phone.get_by_text("No connection.")).to_be_hidden()
+    north.sign_in(desktop, "boss", "operator")
+    desktop.goto(f"{network.url}/map")
+    expect(desktop.locator(".answer strong").first).to_be_visible()
+
+
+def test_done_scrolls_to_the_progress(north, network, phone):
+    north.begin_visit(phone)
+    network.cut()
+    choose(phone, *range(40, 56))
+    tiles(phone, "", 16)
+    phone.locator(".tiles li").last.scroll_into_view_if_needed()
+    phone.get_by_role("button", name="Done").click()
+    expect(phone.get_by_text("The report follows.")).to_be_in_viewport()
+
+
+def test_a_scrambled_canvas_sends_the_photo_as_it_was_taken(north, phone):
+    phone.add_init_script("""const toBlob = HTMLCanvasElement.prototype.toBlob;
+    HTMLCanvasElement.prototype.toBlob = function (...given) {
+      const context = this.getContext("2d");
+      context.fillStyle = "green";
+      for (let left = 0; left < this.width; left += 8) context.fillRect(left, 0, 4, this.height);
+      toBlob.apply(this, given);
+    };""")
+    visit = north.begin_visit(phone)
+    choose(phone, 400)
+    north.receives(visit, 400)
+    assert Image.open(BytesIO(north.photos(visit)[0])).tobytes() == Image.open(BytesIO(jpeg(400))).tobytes()
+
+
+def test_heic_gets_advice(north, phone, step):
+    north.begin_visit(phone)
+    heic = b"\0\0\0\x18ftypheic\0\0\0\0mif1heic" + bytes(100)
+    phone.locator("input[multiple]").set_input_files({"name": "a.jpg", "mimeType": "image/jpeg", "buffer": heic})
+    expect(phone.get_by_role("alert")).to_contain_text(re.compile("a.jpg: .*HEIC.*set the camera to JPEG"))
+    step(phone, "heic")
+
+
+def today():
+    return datetime.datetime.now(datetime.UTC).date().isoformat()
+
+
+@pytest.mark.parametrize("days", [3 * 365, 1, -3 * 365])
+def test_a_wrong_clock_does_not_date_the_visit(north, new_page, days):
+    phone, before = new_page(**PHONE, timezone_id="UTC"), today()
+    phone.clock.set_system_time(datetime.datetime.now(datetime.UTC) + datetime.timedelta(days))
+    visit = north.begin_visit(phone)
+    assert north.visits()[visit]["date"] in (before, today())
+    phone.get_by_role("link", name="Visits").click()
+    phone.reload()
+    expect(phone.locator("main li")).to_have_count(1)
+
+
+def test_no_client_dates_a_visit_in_the_future(north, cluster):
+    before, here = today(), ["--in-environment", north.environment]
+    north.api.put("/v1/visits/app", json={"store": "101", "date": "9999-12-31"}).raise_for_status()
+    for label in ("date", "visit.today"):
+        labels = {"visit": label, label: "2099-01-01"}
+        job = {"recogniser": "digest", "photos": [cluster.photos.add(b"x")], "labels": labels}
+        north.api.post("/v1/jobs", json=job).raise_for_status()
+    assert [visit["date"] in (before, today()) for visit in north.visits().values()] == [True] * 3
+    with pytest.raises(AssertionError, match="cannot be in the future"):
+        cluster.run(*here, "visit", "open", "typed", "--store", "101", "--date", "2099-01-01")
