@@ -7,7 +7,7 @@ use super::cells::{check_digit, has_check_digit, is_digits};
 use super::columns::Columns;
 use super::vocabulary::announces_stores;
 use super::words::{Field, Kind};
-use crate::catalogue::{Product, Scope, Store, loose};
+use crate::catalogue::{Catalogue, Product, Scope, Store, loose};
 use crate::changes::Filled;
 
 /// A barcode has at least this many digits besides leading zeros, if its check digit is to be added or dropped.
@@ -35,6 +35,8 @@ pub struct Known<'a> {
     store_names: Lookup<'a>,
     /// The brands, categories, chains, channels, regions and groups.
     spellings: BTreeMap<Field, Spelling>,
+    /// See [`Known::replacing`].
+    old: Option<&'a Catalogue>,
     /// Earlier answers of [`Known::stores_in`].
     combined: RefCell<BTreeMap<Vec<Scope>, Vec<Scope>>>,
 }
@@ -60,10 +62,28 @@ impl<'a> Known<'a> {
                 (Field::SalesRegion, of_stores(|one| &one.sales_region)),
                 (Field::StoreGroup, of_stores(|one| &one.store_group)),
             ]),
+            old: None,
             combined: RefCell::default(),
             products,
             stores,
         }
+    }
+
+    /// For new lists of products and stores, which refer to nothing.
+    pub fn replacing(old: &'a Catalogue) -> Known<'a> {
+        Known {
+            old: Some(old),
+            ..Known::default()
+        }
+    }
+
+    /// True if the list that is being replaced has exactly this number. Pictures and past visits depend on it.
+    pub fn is_in_use(&self, field: Field, number: &str) -> bool {
+        self.old.is_some_and(|old| match field {
+            Field::Sku => old.product(number).is_some(),
+            Field::Store => old.store(number).is_some(),
+            _ => false,
+        })
     }
 
     /// The SKU of the product that a number, a barcode or a name stands for. `None` if it is unknown or ambiguous.

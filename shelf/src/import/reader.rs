@@ -205,7 +205,8 @@ impl<'a> Reader<'a> {
         for table in lists {
             for table in self.settle_master_list(table) {
                 if table.is_master_list() {
-                    self.read_table(table, &[], &Known::default());
+                    let known = Known::replacing(self.old);
+                    self.read_table(table, &[], &known);
                 } else {
                     others.push(table);
                 }

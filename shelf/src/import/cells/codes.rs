@@ -40,9 +40,13 @@ impl Cells<'_> {
 
     /// An identifier with ASCII digits. Refuses a placeholder, and what a spreadsheet has rounded or taken for a date.
     pub(super) fn plain_code(&self, field: Field, text: &str) -> Result<String, FileError> {
-        if is_placeholder(text) {
+        if self.known.is_in_use(field, text) {
+            return Ok(text.to_owned());
+        }
+        if self.lacks_number(field, text) {
             let problem = format!("`{text}` stands for a missing number");
-            return Err(self.error(field, problem, "write the number, or delete the row"));
+            let fix = format!("write the number, or delete the row; if this is the number, write `'{text}`");
+            return Err(self.error(field, problem, fix));
         }
         let text = narrow(text).into_owned();
         let scientific = text.split_once(['E', 'e']).filter(|(mantissa, exponent)| {
@@ -107,7 +111,7 @@ impl Cells<'_> {
                 Err(self.error(Field::Sku, problem, fix))
             }
             (Some(listed), _) | (None, Some(listed)) => Ok(listed.to_owned()),
-            (None, None) if (sku.is_empty() || is_placeholder(&sku)) && !gtin.is_empty() => {
+            (None, None) if (sku.is_empty() || self.lacks_number(Field::Sku, &sku)) && !gtin.is_empty() => {
                 Ok(self.known.product(&gtin).map_or(gtin, str::to_owned))
             }
             (None, None) => self.as_code(Field::Sku, &self.needed(Field::Sku)?),
@@ -116,7 +120,15 @@ impl Cells<'_> {
 
     /// True if the row has something like `n/a` in place of a SKU.
     pub fn has_placeholder_sku(&self) -> bool {
-        is_placeholder(self.raw(Field::Sku))
+        self.lacks_number(Field::Sku, self.raw(Field::Sku))
+    }
+
+    /// True for a placeholder, unless it is in use or has an apostrophe before it: `NA` may be the store in Naples.
+    fn lacks_number(&self, field: Field, text: &str) -> bool {
+        let is_quoted = |at| self.row.get(at).starts_with('\'');
+        is_placeholder(text)
+            && !self.known.is_in_use(field, text)
+            && !self.columns.position(field).is_some_and(is_quoted)
     }
 
     fn shortened(&self, field: Field, text: &str) -> FileError {

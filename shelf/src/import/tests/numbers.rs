@@ -1,7 +1,7 @@
 //! Numbers in other notations, and what stands in the place of missing ones.
 
-use super::customer::{add, refusal};
-use super::{error, import};
+use super::customer::{add, refusal, try_import};
+use super::{error, file, import};
 
 #[test]
 fn a_number_is_the_same_in_any_notation() {
@@ -84,4 +84,19 @@ fn a_store_is_known_in_another_spelling_unless_that_fits_two() {
     let catalogue = import(&["store,name\nS0001,A\n0042,B\n07,C\n007,D\n"]).0;
     let found = ["s0001", " Ｓ０００１ ", "42", "007", "7", "S1", ""].map(|one| catalogue.store_number(one));
     assert_eq!(found, ["S0001", "S0001", "0042", "007", "7", "S1", ""]);
+}
+
+#[test]
+fn a_number_that_is_quoted_or_in_use_stays_as_it_is() {
+    let products = "sku,name,gtin\n1E5,Skyr,\n'NONE,Milk,4006381333931\nＺ１,Tofu,\n";
+    let lists = [products, "store,name\n'NA,Napoli\n"];
+    let mut old = import(&lists).0;
+    assert!(old.product("1E5").is_some() && old.product("NONE").is_some() && old.store("NA").is_some());
+    // Earlier builds kept the width.
+    old.products[2].sku = "Ｚ１".into();
+    let files = lists.map(|list| file("a.csv", list.replace('\'', "")));
+    assert_eq!(
+        try_import(&old, &files, Default::default()).unwrap().catalogue,
+        old
+    );
 }
