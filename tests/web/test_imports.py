@@ -129,16 +129,22 @@ def test_a_preview_names_the_changed_fields(cluster: Cluster, environment: str, 
 
 
 def test_a_store_is_known_in_any_spelling(cluster: Cluster, environment: str) -> None:
-    api = cluster.client("operator", environment)
-    ok(api.put("/v1/visits/early", json={"store": "42"}))
+    api, rep = cluster.client("operator", environment), cluster.client("rep", environment)
+    ok(rep.put("/v1/visits/early", json={"store": "42"}))
     stores = "Store,Name,Address,City\nS0001,Northmart,Quay 1,Turku\n0042,Northmart,Ring 2,Oulu\n"
     ok(api.post("/v1/imports?after=0", files=files(stores=stores)))
     found = ok(api.get("/v1/stores?search=turku"))["stores"]
     assert [(one["address"], one["city"]) for one in found] == [("Quay 1", "Turku")]
     for _ in range(2):
-        assert ok(api.put("/v1/visits/a", json={"store": "s0001"}))["store"] == "S0001"
+        assert ok(rep.put("/v1/visits/a", json={"store": "s0001"}))["store"] == "S0001"
     # A repeated call finds the visit that was opened before the catalogue came.
-    assert ok(api.put("/v1/visits/early", json={"store": "42"}))["store"] == "42"
+    assert ok(rep.put("/v1/visits/early", json={"store": "42"}))["store"] == "42"
     for store, visit in [("s0001", "a"), ("42", "early")]:
         assert [one["id"] for one in ok(api.get(f"/v1/visits?store={store}"))["visits"]] == [visit]
     assert ok(api.put("/v1/visits/a/store", json={"store": "42"}))["store"] == "0042"
+    # A program's jobs join its visit under the spelling with which it has opened it.
+    own = ok(api.put("/v1/visits/b", json={"store": "s0001"}))
+    assert (own["store"], own["store_name"]) == ("s0001", "Northmart")
+    job = ["submit", cluster.photos.add(b"photo"), "--recogniser", "digest", "--visit", "b", "--store", "s0001"]
+    cluster.run("--in-environment", environment, *job)
+    assert sorted(one["id"] for one in ok(api.get("/v1/visits"))["visits"]) == ["a", "b", "early"]

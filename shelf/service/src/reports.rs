@@ -133,8 +133,13 @@ impl Reports {
             situation.was_moved = view.cluster_version >= SUPERVISION
                 && from != to
                 && !to.is_empty()
-                && !(from.is_empty() && situation.has_photos)
-                && *from != self.catalogues.store_number(environment, to).await?;
+                && !(from.is_empty() && situation.has_photos);
+            if situation.was_moved {
+                // The report spells the store as its own catalogue does. A newer one may lack the store.
+                let used = situation.kept_catalogue().unwrap_or(view.catalogue());
+                let index = unless_damaged(self.catalogues.index(environment, used).await)?;
+                situation.was_moved = from != index.catalogue().store_number(to);
+            }
         }
         let (catalogue, then) = match next_step(&situation) {
             Step::Keep => return self.revisions.get(environment, id, newest).await,

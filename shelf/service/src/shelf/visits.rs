@@ -70,19 +70,25 @@ pub(super) async fn open_visit(
     })
 }
 
-/// The store as the catalogue spells it. A repeated call keeps the spelling that its visit already has.
+/// A rep's store as the catalogue spells it. A repeated call keeps the spelling that its visit already has.
+///
+/// Other callers keep theirs: their jobs find the visit by the label `store`, which must be equal.
 async fn store_to_open(
     service: &ShelfService,
     call: &CallContext,
     request: &v1::OpenVisitRequest,
 ) -> Result<String, ApiError> {
     let (environment, given) = (call.environment(), &request.store);
+    if call.rep().is_none() {
+        return Ok(given.clone());
+    }
     let listed = service.catalogues.store_number(environment, given).await?;
     if listed != *given {
         let visit = VisitRef::Id(request.id.clone());
-        let known = service.visit(call, request.timeout_us, visit).await;
-        if known.is_ok_and(|view| view.row.record.store == *given) {
-            return Ok(given.clone());
+        match service.visit(call, request.timeout_us, visit).await {
+            Ok(view) if view.row.record.store == *given => return Ok(given.clone()),
+            Err(error) if !matches!(error.code, ErrorCode::NotFound) => return Err(error),
+            _ => {}
         }
     }
     Ok(listed)
@@ -277,7 +283,7 @@ pub(super) async fn visits(
         .newest_index(call.environment())
         .await
         .unwrap_or_default();
-    // Jobs' labels and earlier builds may have stored visits under the given spelling. Those stay within reach.
+    // Programs and earlier builds may have stored visits under the given spelling. Those stay within reach.
     if let Some(given) = query.store.clone()
         && let listed = index.catalogue().store_number(&given)
         && listed != given
@@ -371,12 +377,16 @@ async fn reply(
     // Reps can go on with their visits while the catalogue is damaged.
     let index = unless_damaged(index.await)?;
     let store = index.catalogue().store_number(&view.row.record.store);
+    let store_name = index.catalogue().store(store).map(|one| one.name.clone());
     Ok(v1::VisitReply {
         unknown_store: is_unknown_store(store, index.catalogue()),
         version: view.version,
         photos: view.photos(),
         recogniser: view.recogniser,
-        visit: Some(message(view.row, index.catalogue())),
+        visit: Some(v1::Visit {
+            store_name: store_name.unwrap_or_default(),
+            ..message(view.row, index.catalogue())
+        }),
     })
 }
 
