@@ -227,3 +227,60 @@ fn too_many(field: &'static str, share: Share) -> CommandError {
         what: "in one environment while the cluster is nearly full; the rest is kept for others",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Entry;
+    use crate::limits::VISIT_IDLE;
+    use crate::types::{Caller, SECOND, TraceId};
+    use crate::version::VISITS;
+
+    fn open(id: &str, name: &str) -> Command {
+        Command::Visit(Box::new(VisitCommand::Open(OpenVisit {
+            id: id.into(),
+            name: name.into(),
+            idle: VISIT_IDLE,
+            ..OpenVisit::default()
+        })))
+    }
+
+    #[test]
+    fn the_last_visits_are_kept_for_another_tenant_and_a_repeat_passes() {
+        let mut state = State::new();
+        for (environment, command) in [
+            ("north", Command::FinalizeUpgrade { to: VISITS }),
+            ("north", open("old", "old")),
+            ("south", open("old", "old")),
+        ] {
+            let entry = Entry {
+                version: state.version(),
+                at: Time(1_800_000_000 * SECOND),
+                by: Caller {
+                    environment: environment.into(),
+                    actor: "rep".into(),
+                    from: String::new(),
+                },
+                trace: TraceId::default(),
+                command,
+            };
+            state.apply(state.applied() + 1, 1, Some(&entry)).reply.unwrap();
+        }
+        let north = state.environments.find("north").unwrap();
+        state.past.tallies.insert(north, Default::default());
+        state.past.tallies.get_mut(&north).unwrap().visits = VISITS_MAX as u64 / 100 * 95;
+        let commands = [
+            open("new", "new"),
+            open("", "new"),
+            open("old", "old"),
+            open("", "old"),
+        ];
+        let passes = |name: &str| {
+            commands
+                .each_ref()
+                .map(|one| state.check_shares(name, one).is_ok())
+        };
+        assert_eq!(passes("north"), [false, false, true, true]);
+        assert_eq!(passes("south"), [true; 4]);
+    }
+}

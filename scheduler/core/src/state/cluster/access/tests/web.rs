@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::{ENVIRONMENT_SECRETS_MAX, USER_SECRETS_MAX};
+use crate::state::cluster::shares::for_tenants;
 use crate::version::WEB;
 
 /// A cluster with the rep `ada`. Its entries come from `root` of the environment `default`.
@@ -132,4 +133,39 @@ fn a_tenant_has_a_quota_of_secrets() {
         log.apply(secret(usize::MAX, Purpose::Bearer(ada())))
     ));
     log.add(9, Purpose::Bearer(ada()), DAY, 1).expect("an admin may");
+}
+
+#[test]
+fn the_last_users_and_secrets_are_kept_for_another_tenant() {
+    let mut log = log();
+    log.add(1, Purpose::Bearer(ada()), DAY, 1).unwrap();
+    let (access, bo) = (&mut log.state.access, Subject::user("south", "bo"));
+    let holder = access.holder(&ada()).unwrap().clone();
+    let token = access.secret(&[1; 32]).unwrap().clone();
+    access.holders.insert(bo.clone(), holder.clone());
+    for number in access.holders.len()..for_tenants(HOLDERS_MAX) / 100 * 95 {
+        let name = number.to_string();
+        access
+            .holders
+            .insert(Subject::user("default", &name), holder.clone());
+    }
+    for number in access.secrets.len()..for_tenants(SECRETS_MAX) / 100 * 95 {
+        let mut hash = [0; 32];
+        hash[..8].copy_from_slice(&(number as u64).to_be_bytes());
+        access.secrets.insert(hash, token.clone());
+    }
+    for (environment, command, passes) in [
+        ("default", set("default", "new", Role::Rep), false),
+        ("default", set("default", "ada", Role::Rep), true),
+        ("south", set("south", "new", Role::Rep), true),
+        ("default", secret(SECRETS_MAX, Purpose::Bearer(ada())), false),
+        ("default", secret(1, Purpose::Bearer(ada())), true),
+        ("south", secret(SECRETS_MAX, Purpose::Bearer(bo)), true),
+    ] {
+        assert_eq!(
+            log.state.check_shares(environment, &command).is_ok(),
+            passes,
+            "{command:?}"
+        );
+    }
 }
