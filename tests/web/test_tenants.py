@@ -4,6 +4,7 @@ import http.server
 import json
 import subprocess
 import threading
+from contextlib import ExitStack
 from urllib.parse import quote, unquote
 
 import httpx
@@ -52,6 +53,21 @@ def test_a_tenant_at_its_quota_is_a_warning_and_leaves_room_for_files(new_cluste
     assert any(north.client.put(north.url(str(n)), content=png(150)).status_code == 429 for n in range(80))
     south.put("01", png(150))
     check_says(cluster, WARNING, "environment west: jobs that have not ended: 1 of 1")
+
+
+def test_a_tenants_streams_leave_connections_for_others(new_cluster):
+    cluster = new_cluster(servers=1, config="web.connections = 40", workers=0)
+    north, south = (Visit(cluster.client("submitter", name, cluster.servers[0])) for name in ("north", "south"))
+    with ExitStack() as held:
+
+        def follow(visit):
+            return held.enter_context(visit.client.stream("GET", f"{visit.path}/events")).status_code
+
+        assert [follow(north) for _ in range(33)] == [200] * 32 + [429]
+        for url, headers in [("/v1/map/events", {}), (f"{north.path}/report", {"Prefer": "wait=1"})]:
+            assert north.client.get(url, headers=headers).json()["field"] == "streams"
+        assert (north.client.get(north.path).status_code, follow(south)) == (200, 200)
+    until("closed streams make room", lambda: north.client.get(north.path, headers={"Prefer": "wait=1"}).is_success)
 
 
 def test_a_replaced_url_is_named_as_in_the_report(cluster, environment):

@@ -119,6 +119,12 @@ impl Caller {
         text(&self.channel.metadata, ENVIRONMENT_KEY)
     }
 
+    /// The environment in which the caller acts. This checks her credentials.
+    pub(crate) async fn acts_in(&self) -> Result<String, Problem> {
+        let who = self.access().who_am_i(v1::WhoAmIRequest::default()).await?;
+        Ok(who.into_inner().environment)
+    }
+
     /// The caller's address. Behind a trusted proxy, it is the one that the proxy has seen.
     pub fn address(&self) -> IpAddr {
         self.channel.address.0.ip()

@@ -22,6 +22,7 @@ mod pages;
 mod problem;
 mod routes;
 pub mod sse;
+mod streams;
 pub mod time;
 
 // `middleware` turns the rejections of these extractors into problems.

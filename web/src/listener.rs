@@ -86,7 +86,7 @@ impl Listener {
 
     /// Serves the connections of `incoming` until `stop` is true.
     pub async fn serve(self, incoming: impl Stream<Item = TcpStream>, web: Web, stop: watch::Receiver<bool>) {
-        let (config, router) = (web.config.clone(), routes::router(web));
+        let (config, router) = (web.config.clone(), routes::router(web, self.connections_max));
         let tls = self.certificate.clone().map(Certificate::acceptor);
         let (mut incoming, mut stopping) = (pin!(incoming), pin!(stopped(stop.clone())));
         let mut connections = JoinSet::new();

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use http::header;
 use utoipa::OpenApi as _;
 
+use crate::streams::{self, Streams};
 use crate::{Problem, Routes, Web, middleware, openapi, pages};
 
 mod catalogues;
@@ -44,7 +45,7 @@ fn api() -> Routes {
 }
 
 /// Everything that the listener serves.
-pub(crate) fn router(web: Web) -> Router {
+pub(crate) fn router(web: Web, connections_max: usize) -> Router {
     let (router, description) = api().split_for_parts();
     let description = Bytes::from(openapi::complete(&description));
     let description = ([(header::CONTENT_TYPE, "application/json")], description);
@@ -54,6 +55,10 @@ pub(crate) fn router(web: Web) -> Router {
         .merge(pages::routes(web.pages))
         .fallback(unknown)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(axum::middleware::from_fn_with_state(
+            (web.clone(), Streams::new(connections_max)),
+            streams::share,
+        ))
         .layer(axum::middleware::from_fn_with_state(
             web.clone(),
             middleware::around,

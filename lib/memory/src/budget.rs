@@ -51,6 +51,8 @@ pub(crate) struct Budget {
     cached_max: usize,
     tenant_max: usize,
     total_max: usize,
+    /// Takes the place of both for an [urgent](Lease::urgent) lease.
+    urgent_max: usize,
     /// What each tenant has.
     leased: Mutex<BTreeMap<String, usize>>,
     caches: Mutex<Vec<Weak<dyn Evict>>>,
@@ -64,6 +66,7 @@ impl Budget {
             cached_max: memory / 2,
             tenant_max: total_max / 8 * 7,
             total_max,
+            urgent_max: memory / 4 * 3,
             leased: Mutex::default(),
             caches: Mutex::default(),
         }
@@ -75,6 +78,7 @@ impl Budget {
             tenant: tenant.to_owned(),
             bytes: 0,
             waiter: None,
+            is_urgent: false,
         }
     }
 
@@ -102,12 +106,21 @@ pub struct Lease {
     pub(crate) tenant: String,
     pub(crate) bytes: usize,
     pub(crate) waiter: Option<Weak<()>>,
+    is_urgent: bool,
 }
 
 impl Lease {
     /// A lease of no bytes.
     pub fn new(tenant: &str) -> Lease {
         BUDGET.lease(tenant)
+    }
+
+    /// For what is stored and must be read, such as the catalogue of a report. It may take memory that other leases
+    /// cannot, and they are then refused as soon as they grow.
+    #[must_use]
+    pub fn urgent(mut self) -> Lease {
+        self.is_urgent = true;
+        self
     }
 
     /// Work under this lease stops once the returned value is dropped.
@@ -125,13 +138,18 @@ impl Lease {
     /// If they are not to be had. The lease then stays as it is.
     pub fn grow(&mut self, bytes: usize) -> Result<(), Refusal> {
         let budget = self.budget;
-        if self.bytes.saturating_add(bytes) > budget.tenant_max {
-            return Err(Refusal::TooLarge(budget.tenant_max));
+        let (tenant_max, total_max) = if self.is_urgent {
+            (budget.urgent_max, budget.urgent_max)
+        } else {
+            (budget.tenant_max, budget.total_max)
+        };
+        if self.bytes.saturating_add(bytes) > tenant_max {
+            return Err(Refusal::TooLarge(tenant_max));
         }
         while budget.total() + bytes > budget.cached_max && budget.evict() {}
         let mut leased = lock(&budget.leased);
         let own = leased.get(&self.tenant).copied().unwrap_or(0) + bytes;
-        if own > budget.tenant_max || leased.values().sum::<usize>() + bytes > budget.total_max {
+        if own > tenant_max || leased.values().sum::<usize>() + bytes > total_max {
             return Err(Refusal::Busy);
         }
         leased.insert(self.tenant.clone(), own);
@@ -185,5 +203,16 @@ pub(crate) mod tests {
         assert_eq!(other.grow(1), Err(Refusal::Busy));
         drop(first);
         assert_eq!(second.grow(35 * MIB), Ok(()));
+    }
+
+    #[test]
+    fn imports_leave_room_for_the_catalogue_of_a_report() {
+        let budget = budget();
+        let (mut import, mut report) = (budget.lease("a"), budget.lease("a").urgent());
+        assert_eq!(import.grow(34 * MIB), Ok(()));
+        assert_eq!(report.grow(14 * MIB), Ok(()));
+        assert_eq!([import.grow(1), report.grow(1)], [Err(Refusal::Busy); 2]);
+        drop(import);
+        assert_eq!(report.grow(34 * MIB), Ok(()));
     }
 }

@@ -1,6 +1,6 @@
 //! A cache whose entries count against the budget. Start with [`Cache`].
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use crate::budget::{BUDGET, Budget, Evict, Lease, lock};
@@ -58,6 +58,16 @@ impl<V: Send + Sync + 'static> Cache<V> {
         while self.0.is_overfull() && self.0.evict() {}
         value
     }
+
+    /// Keeps a value of a known size as the tenant's only one, if the budget has room for it.
+    pub fn replace(&self, tenant: &str, version: u64, value: V, bytes: usize) -> Arc<V> {
+        lock(&self.0.all).retain(|one| one.lease.tenant != tenant);
+        let mut lease = Lease::new(tenant);
+        match lease.grow(bytes) {
+            Ok(()) => self.insert(lease, version, value),
+            Err(_) => Arc::new(value),
+        }
+    }
 }
 
 impl<V> Clone for Cache<V> {
@@ -76,10 +86,12 @@ impl<V: Send + Sync> Evict for Entries<V> {
     /// Older versions go first, so that one tenant's many versions push out no other's only one.
     fn evict(&self) -> bool {
         let mut all = lock(&self.all);
-        let is_newest = |one: &Entry<V>| {
-            !all.iter()
-                .any(|other| other.lease.tenant == one.lease.tenant && other.version > one.version)
-        };
+        let mut newest = BTreeMap::<&str, u64>::new();
+        for one in all.iter() {
+            let version = newest.entry(&one.lease.tenant).or_default();
+            *version = one.version.max(*version);
+        }
+        let is_newest = |one: &Entry<V>| newest[one.lease.tenant.as_str()] == one.version;
         let unused = (0..all.len()).filter(|at| Arc::strong_count(&all[*at].value) == 1);
         let at = unused.min_by_key(|at| is_newest(&all[*at]));
         let gone = at.and_then(|at| all.remove(at));
@@ -119,5 +131,16 @@ mod tests {
         assert!(cache.get("b", 1).is_none() && cache.get("a", 1).is_some());
         cache.insert(budget.lease("c"), 1, 7);
         assert!(cache.get("b", 2).is_none() && cache.get("a", 1).is_some());
+    }
+
+    #[test]
+    fn a_replaced_value_goes_and_one_without_room_is_not_kept() {
+        let cache = Cache::new(9);
+        for (tenant, value) in [("a", 1), ("b", 2), ("a", 3)] {
+            cache.replace(tenant, 0, value, 4);
+        }
+        assert_eq!(cache.get("a", 0), Some(Arc::new(3)));
+        assert_eq!(*cache.replace("a", 0, 4, usize::MAX), 4);
+        assert!(cache.get("a", 0).is_none() && cache.get("b", 0).is_some());
     }
 }

@@ -134,6 +134,10 @@ pub fn checkpoint() {
 
 /// A [`checkpoint`] before a step that takes up to this many more bytes.
 pub fn reserve(bytes: usize) {
+    // A buffered writer flushes when it is dropped. Unwinding from there a second time would end the process.
+    if std::thread::panicking() {
+        return;
+    }
     let bytes = bytes.saturating_add(GROWN.take());
     let needed = |start: isize| held_since(start).saturating_add(bytes);
     if LIMIT.get().is_some_and(|(start, max)| needed(start) > max) {
@@ -241,5 +245,16 @@ mod tests {
         assert_eq!(lease.run(checkpoint), Ok(()));
         drop(waiter);
         assert_eq!(lease.run(checkpoint), Err(Refusal::Abandoned));
+    }
+
+    #[test]
+    fn stopped_work_may_pass_a_checkpoint_while_it_is_dropped() {
+        let work = || {
+            let _held = black_box(vec![0_u8; 2 * MIB]);
+            let mut out = io::BufWriter::new(Checked(io::sink()));
+            out.write_all(b"waits").unwrap();
+            checkpoint();
+        };
+        assert_eq!(within(MIB, work), None);
     }
 }

@@ -15,6 +15,7 @@ use rebound_core::limits::NAME_BYTES_MAX;
 use rebound_core::query::{DecisionKey, GetMoment, Query, SearchDecisions, Topic};
 use rebound_core::types::{ReplicaId, SECOND, Time};
 use rebound_proto::v1;
+use rebound_turns::Locks;
 use serde::Serialize;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -56,6 +57,8 @@ pub(crate) struct LiveMap {
     /// The number of a sample, and answers given since. Callers compute their answer while they hold this lock, so the
     /// map never asks the replica for two at once.
     answers: tokio::sync::Mutex<(u64, BTreeMap<String, Bytes>)>,
+    /// Lets one caller of each audience wait for `answers`, so that audiences take turns.
+    queued: Locks,
     /// Held while a thread reads the history, also if its caller has given up.
     reader: Arc<Semaphore>,
 }
@@ -67,6 +70,7 @@ impl LiveMap {
             latest: watch::Sender::new(None),
             history: OnceLock::new(),
             answers: tokio::sync::Mutex::default(),
+            queued: Locks::default(),
             reader: Arc::new(Semaphore::new(1)),
         }
     }
@@ -188,6 +192,7 @@ impl LiveMap {
         compute: impl FnOnce(Arc<Latest>) -> F,
     ) -> Result<v1::MapReply, ApiError> {
         let key = format!("{audience:?} {request:?}");
+        let _queued = self.queued.lock(audience.as_deref().unwrap_or_default()).await;
         let mut answers = self.answers.lock().await;
         let latest = self.latest(0).await?;
         if answers.0 != latest.sequence || answers.1.len() >= ANSWERS_KEPT {

@@ -42,7 +42,7 @@ impl Catalogues {
             return Ok(None);
         };
         let (revision, content) = (found.revision, found.content);
-        let mut lease = Lease::new(environment);
+        let mut lease = Lease::new(environment).urgent();
         lease.grow(content.len()).map_err(overloaded)?;
         let read = self.threads.leased(lease, move || unpack(&content)).await?;
         let (read, lease) = read.map_err(overloaded)?;

@@ -16,6 +16,7 @@ use rebound_insight::{DayFiles, Days, File, InsightError, Stored};
 use rebound_service::backend::{Digest, FileError, FileStore, Host, Name, NodeError, Receivers};
 use rebound_service::documents::DocumentStore;
 use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, ErrorCode, Service};
+use rebound_turns::{Locks, Turns};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
@@ -23,7 +24,6 @@ use tokio::sync::Mutex;
 use crate::catalogues::Catalogues;
 use crate::revisions::Revisions;
 use crate::threads::Threads;
-use crate::turns::{Locks, Turns};
 
 mod crops;
 mod keeper;

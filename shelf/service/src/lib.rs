@@ -26,7 +26,6 @@ mod results;
 mod revisions;
 mod service;
 mod threads;
-mod turns;
 mod upload_memory;
 
 pub use service::ShelfService;

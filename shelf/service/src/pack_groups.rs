@@ -13,11 +13,11 @@ use rebound_service::documents::DocumentStore;
 use rebound_shelf::report::{PhotoShelf, Report, SURE};
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Facing;
+use rebound_turns::Turns;
 
 use crate::pictures::variety::Appearance;
 use crate::results::seen;
 use crate::revisions::Revisions;
-use crate::turns::Turns;
 
 pub mod grouping;
 

@@ -18,11 +18,11 @@ use rebound_service::documents::{DocumentStore, LEVEL};
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
 use rebound_shelf::geometry::Area;
 use rebound_shelf::visit::Confirmed;
+use rebound_turns::Locks;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::catalogues::Catalogues;
-use crate::turns::Locks;
 
 mod choice;
 mod taught;

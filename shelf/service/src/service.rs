@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use rebound_core::limits::ENVIRONMENTS_MAX;
+use rebound_memory::Cache;
 use rebound_service::Service;
 use rebound_service::backend::Digest;
 use tokio::sync::Mutex;
@@ -37,7 +39,7 @@ pub struct ShelfService {
     pub(crate) strip_budget: StripBudget,
     pub(crate) fault_cache: FaultCache,
     /// The pictures of each kept revision of each environment's catalogue. Reading a catalogue takes long.
-    pub(crate) pack_shots: Mutex<BTreeMap<String, BTreeMap<u64, Vec<Digest>>>>,
+    pub(crate) pack_shots: Cache<BTreeMap<u64, Vec<Digest>>>,
 }
 
 impl ShelfService {
@@ -67,7 +69,7 @@ impl ShelfService {
             doubts: Doubts::new(documents, &revisions),
             strip_budget: StripBudget::default(),
             fault_cache: FaultCache::default(),
-            pack_shots: Mutex::default(),
+            pack_shots: Cache::new(ENVIRONMENTS_MAX),
             threads,
             open_uploads: OpenUploads::new(),
             catalogues,

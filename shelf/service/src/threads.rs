@@ -6,9 +6,8 @@ use std::time::Duration;
 use rebound_core::reply::RequestError;
 use rebound_memory::{Lease, Refusal};
 use rebound_service::backend::Host;
+use rebound_turns::Turns;
 use tokio::sync::oneshot;
-
-use crate::turns::Turns;
 
 /// When to ask again for memory.
 const RETRY_AFTER: Duration = Duration::from_secs(2);

@@ -5,8 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rebound_core::types::JobId;
 use rebound_shelf::shelf::Fault;
-
-use crate::turns::Turns;
+use rebound_turns::Turns;
 
 /// How many bytes of photos are stripped and stored at once. Stripping needs as many again.
 pub(crate) const BUDGET_BYTES: u32 = 64 << 20;

@@ -34,6 +34,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-proto", ""),
     ("rebound-alarms", ""),
     ("rebound-memory", ""),
+    ("rebound-turns", ""),
     ("rebound-text", "memory"),
     ("rebound-jpeg", ""),
     ("rebound-strip", ""),
@@ -45,7 +46,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-api", "core pricer proto"),
     (
         "rebound-web",
-        "api core insight jpeg memory needs pictures proto shelf strip text tls",
+        "api core insight jpeg memory needs pictures proto shelf strip text tls turns",
     ),
     ("rebound-client", "proto tls"),
     ("rebound-pictures", "client jpeg shelf text"),
@@ -59,10 +60,13 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-ec2", "core pricer"),
     ("rebound-ec2-program", "aws core dev ec2 pricer sim"),
     ("rebound-intake", "core text"),
-    ("rebound-service", "alarms api core ec2 intake proto text tls"),
+    (
+        "rebound-service",
+        "alarms api core ec2 intake proto text tls turns",
+    ),
     (
         "rebound-shelf-service",
-        "core insight memory proto service shelf strip text tls",
+        "core insight memory proto service shelf strip text tls turns",
     ),
     ("rebound-sqs", "alarms aws core intake"),
     ("rebound-agent-protocol", "text"),

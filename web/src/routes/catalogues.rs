@@ -1,6 +1,8 @@
 //! Reads catalogues. `import` changes them, `search` finds stores and products, `pictures` serves pictures, and `packs`
 //! names packs that recognition does not know. `corrections` puts wrong names right.
 
+use std::sync::LazyLock;
+
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use http::{StatusCode, header};
@@ -8,8 +10,8 @@ use rebound_memory::{Lease, Refusal};
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, Sizes, export};
 use rebound_shelf::pack::unpack;
+use rebound_turns::Turns;
 use serde::Serialize;
-use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -25,7 +27,7 @@ mod search;
 
 /// How many catalogues a server unpacks and exports at once. Each takes a processor.
 const EXPORTS_AT_ONCE: usize = 2;
-static EXPORTS: Semaphore = Semaphore::const_new(EXPORTS_AT_ONCE);
+static EXPORTS: LazyLock<Turns> = LazyLock::new(|| Turns::new(EXPORTS_AT_ONCE));
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -160,9 +162,10 @@ async fn with_revision<T: Send + 'static>(
         .shelf()
         .catalogues(v1::CataloguesRequest::default())
         .await?;
-    let mut lease = Lease::new(&environment(caller).await?);
+    let environment = caller.acts_in().await?;
+    let mut lease = Lease::new(&environment);
     let _waiter = lease.stop_on_drop();
-    let turn = EXPORTS.acquire().await;
+    let turn = EXPORTS.take(&environment, 1).await;
     let (about, packed) = download(caller, number(revision)?, &mut lease).await?;
     blocking(move || {
         let _turn = turn;
@@ -171,11 +174,6 @@ async fn with_revision<T: Send + 'static>(
         Ok((done, lease))
     })
     .await
-}
-
-async fn environment(caller: &Caller) -> Result<String, Problem> {
-    let who = caller.access().who_am_i(v1::WhoAmIRequest::default()).await?;
-    Ok(who.into_inner().environment)
 }
 
 /// A response whose memory counts until the client has read it.

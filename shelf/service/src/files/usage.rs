@@ -1,6 +1,6 @@
 //! Which files are in use. The file store deletes all others.
 
-use std::collections::btree_map::Entry;
+use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use rebound_core::reply::RequestError;
@@ -40,18 +40,21 @@ impl FileUsage for ShelfService {
         add(None, self.inventories.used(environment).await?);
 
         let kept = self.documents.kept(environment, CATALOGUE).await?;
-        let mut known = self.pack_shots.lock().await;
-        let known = known.entry(environment.to_owned()).or_default();
-        known.retain(|known, _| kept.contains(known));
-        for revision in &kept {
+        let known = self.pack_shots.get(environment, 0).unwrap_or_default();
+        let (mut all, mut bytes) = (BTreeMap::new(), 0);
+        for revision in kept.iter().rev() {
             let is_newest = Some(revision) == kept.last();
-            if let Entry::Vacant(new) = known.entry(*revision) {
-                let read = pictures(self, environment, *revision).await;
+            let digests = match known.get(revision) {
+                Some(digests) => digests.clone(),
                 // The pictures of a damaged catalogue stay until it is replaced. Nobody can go back to it then.
-                new.insert(if is_newest { read? } else { unless_damaged(read)? });
-            }
-            add(is_newest.then_some("a pack shot"), known[revision].clone());
+                None if is_newest => pictures(self, environment, *revision).await?,
+                None => unless_damaged(pictures(self, environment, *revision).await)?,
+            };
+            bytes += size_of_val(digests.as_slice());
+            all.insert(*revision, digests.clone());
+            add(is_newest.then_some("a pack shot"), digests);
         }
+        self.pack_shots.replace(environment, 0, all, bytes);
         Ok(used)
     }
 }

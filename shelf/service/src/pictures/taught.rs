@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rebound_core::query::VisitView;
-use rebound_memory::{Cache, Lease};
+use rebound_memory::Cache;
 use rebound_service::backend::NodeError;
 
 use super::Pictures;
@@ -41,10 +41,6 @@ impl Pictures {
             all.filter(|(one, problem)| problem.is_none() && one.is_stored() && !one.pack.sku.is_empty());
         let lessons: Lessons = used.map(|(one, _)| (one.pack.sku, one.at_us)).collect();
         let bytes: usize = lessons.iter().map(|one| size_of_val(one) + one.0.len()).sum();
-        let mut lease = Lease::new(environment);
-        Ok(match lease.grow(bytes) {
-            Ok(()) => self.taught.insert(lease, version, lessons),
-            Err(_) => Arc::new(lessons),
-        })
+        Ok(self.taught.replace(environment, version, lessons, bytes))
     }
 }

@@ -28,7 +28,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::outcome::Import;
-use super::{blocking, download, environment, leased_response, open};
+use super::{blocking, download, leased_response, open};
 use crate::{Caller, Json, Path, Problem, Query, Routes};
 
 /// Maximum size of all files of an import together, in bytes.
@@ -68,7 +68,7 @@ impl Room {
             .shelf()
             .prepare_import(v1::PrepareImportRequest::default())
             .await?;
-        let turn = self.turn(environment(caller).await?)?;
+        let turn = self.turn(caller.acts_in().await?)?;
         let lease = Lease::new(&turn);
         Ok((reply.into_inner().revision, turn, lease))
     }
