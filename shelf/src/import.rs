@@ -14,7 +14,7 @@
 //! The import never guesses in silence. What a file shows clearly gets a remark. What is only likely gets a doubt, which a
 //! person should confirm. The rest is an error.
 //!
-//! [`pictures`] says which files and URLs show which product.
+//! [`pictures`] says which files and URLs show which product. [`people`] reads whom to invite.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,7 @@ mod matrix;
 mod money;
 mod names;
 mod noise;
+pub mod people;
 pub mod pictures;
 mod pivot;
 mod psa;

@@ -61,6 +61,7 @@ CASES = {
     "POST /v1/session/links": Case(USERS, (201,)),
     "GET /v1/people": Case(OPERATE),
     "POST /v1/people/{name}/links": Case(OPERATE, (201,), {"json": {"role": "rep"}}),
+    "POST /v1/imports/people/preview": Case(OPERATE, request={"content": b"rep-1"}),
     "POST /v1/people/{name}/tokens": Case(OPERATE, (201,), {"json": {"role": "rep"}}),
     "DELETE /v1/people/{name}": Case(OPERATE, (404,), names={"name": "nobody"}),
     "DELETE /v1/tokens/{id}": Case(OPERATE, (404,), names={"id": "0123456789abcdef"}),

@@ -110,7 +110,7 @@ impl Failure {
     }
 
     /// The message for people. It begins with the option or field at fault, unless the message names that itself.
-    fn text(&self) -> String {
+    pub fn text(&self) -> String {
         match &self.field {
             Some(field) if !self.message.contains(field.as_str()) => sentence(field, &self.message),
             _ => self.message.clone(),

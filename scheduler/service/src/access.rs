@@ -255,7 +255,8 @@ async fn add_secret(
     if service.users.version() < REVOCATION {
         authority.clear();
     }
-    let secret = hex::encode(rand::random::<[u8; SECRET_BYTES]>());
+    let mut secret = hex::encode(rand::random::<[u8; SECRET_BYTES]>());
+    secret.extend(links::inviter_suffix(call, &purpose));
     let hash = hash(&secret);
     // The log counts in the cluster's time. A played year passes sooner than a real one.
     let rate = service.users.clock_rate();

@@ -43,6 +43,14 @@ impl Sheet {
         }
     }
 
+    /// Each row with its line; empty for a text file.
+    pub fn cells(&self) -> &[(u64, Vec<String>)] {
+        match &self.content {
+            Content::Text(_) => &[],
+            Content::Cells(rows) => rows,
+        }
+    }
+
     /// The sheet's name if the workbook has several, and else the [`Sheet::stem`].
     pub fn short_name(&self) -> &str {
         if self.name == self.file {

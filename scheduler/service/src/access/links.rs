@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rebound_core::limits::SECRET_LASTS_MAX;
 use rebound_core::query::{GetHolder, GetSecret, GetSigningKey};
 use rebound_core::reply::{CommandError, RequestError};
@@ -110,6 +112,16 @@ pub(super) async fn create_link(
         role: role_name(role),
         previous_role: previous_role.map(role_name).unwrap_or_default(),
     })
+}
+
+/// How the secret of a link for somebody else ends: a dot, and the inviter's name. So the page can say whom to ask, when
+/// the cluster has long forgotten the link. The names of the first admin and of local callers would tell a rep nothing.
+pub(super) fn inviter_suffix(call: &CallContext, purpose: &Purpose) -> Option<String> {
+    let inviter = Subject::user(call.home(), call.actor());
+    let is_for_other = matches!(purpose, Purpose::Link(link) if link.user != inviter);
+    let is_named =
+        matches!(call.principal(), Principal::Holder(_)) && (call.actor(), call.home()) != FIRST_ADMIN;
+    (is_for_other && is_named).then(|| format!(".{}", URL_SAFE_NO_PAD.encode(call.actor())))
 }
 
 pub(super) async fn sign_in(

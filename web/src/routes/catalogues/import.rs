@@ -31,6 +31,8 @@ use super::outcome::Import;
 use super::{blocking, download, environment, leased_response, open};
 use crate::{Caller, Json, Path, Problem, Query, Routes};
 
+mod people;
+
 /// Maximum size of all files of an import together, in bytes.
 const IMPORT_BYTES_MAX: usize = 128 << 20;
 /// Maximum size of a single picture that is put, in bytes.
@@ -46,7 +48,7 @@ const NAME_BYTES_MAX: usize = 1_024;
 const ERRORS_SHOWN: usize = 20;
 
 pub(super) fn routes() -> Routes {
-    Routes::new()
+    people::routes()
         .routes(routes!(preview_import))
         .routes(routes!(confirm_import))
         .routes(routes!(put_product_picture))

@@ -1,0 +1,320 @@
+//! Reads a list of people who are to get links. Start with [`read`].
+
+use std::collections::BTreeMap;
+
+use rebound_text::error::FileError;
+use rebound_text::{Row, Table, loose_name, plain_name};
+
+use super::file::{Sheet, sheets};
+use super::{File, noise};
+
+/// Maximum size of a list, in bytes.
+pub const BYTES_MAX: usize = 2 << 20;
+/// Maximum number of rows in a list. An environment has room for as many unused links.
+const ROWS_MAX: usize = 1_000;
+/// The roles that a list may give. None of them reaches beyond its environment.
+const ROLES: [&str; 4] = ["rep", "reader", "submitter", "operator"];
+
+/// The headers of each column as loose names, the best first.
+const LOGIN: &str = "username user login benutzername benutzer";
+const NAME: &str = "fullname displayname name repname salesrep person employeename employee mitarbeiter rep";
+const FIRST: &str = "firstname givenname vorname";
+const LAST: &str = "lastname surname familyname nachname name";
+const EMAIL: &str = "email emailaddress mail emailadresse";
+const ROLE: &str = "role rolle";
+
+/// A row that can get a link.
+#[derive(Debug)]
+pub struct Invitee {
+    pub line: u64,
+    pub name: String,
+    pub role: String,
+    /// For a mail merge; may be empty.
+    pub email: String,
+    /// False if she exists, with this role.
+    pub is_new: bool,
+}
+
+/// Somebody whom the environment has.
+pub struct Known {
+    pub name: String,
+    pub role: String,
+    pub revoked: bool,
+}
+
+/// Reads text or a workbook, with or without a header. Returns each row's person, or why it gets no link. `role` is for
+/// rows that name none. No row changes a role or undoes a revocation.
+///
+/// # Errors
+///
+/// If the file cannot be read, names nobody, or is too long.
+pub fn read(file: &File, role: &str, known: &[Known]) -> Result<Vec<Result<Invitee, FileError>>, FileError> {
+    let refuse = |problem: String, fix: &str| Err(FileError::whole(&file.name, problem, fix));
+    if file.bytes.len() > BYTES_MAX {
+        return refuse(
+            format!("has more than {} MiB", BYTES_MAX >> 20),
+            "keep only the people",
+        );
+    }
+    let sheets = sheets(file, None).map_err(|error| FileError {
+        fix: "save it as XLSX without a password, or as CSV in UTF-8".to_owned(),
+        ..error
+    })?;
+    let mut lists = sheets.iter().map(rows).filter(|rows| !rows.is_empty());
+    let Some(rows) = lists.next() else {
+        return refuse("names nobody".to_owned(), "write one person in each line");
+    };
+    if lists.next().is_some() {
+        return refuse(
+            "has several sheets".to_owned(),
+            "paste the people, or save their sheet alone",
+        );
+    }
+    if rows.len() > ROWS_MAX {
+        return refuse(format!("has more than {ROWS_MAX} rows"), "invite them in parts");
+    }
+    let mut namesakes: BTreeMap<String, Vec<&Known>> = BTreeMap::new();
+    for one in known {
+        namesakes
+            .entry(plain_name(&one.name).to_lowercase())
+            .or_default()
+            .push(one);
+    }
+    let mut lines: BTreeMap<String, u64> = BTreeMap::new();
+    let checked = rows.into_iter().map(|row| -> Result<Invitee, FileError> {
+        let mut one = row?;
+        if one.role.is_empty() {
+            role.clone_into(&mut one.role);
+        }
+        let key = one.name.to_lowercase();
+        let alike = namesakes.get(&key).into_iter().flatten().copied();
+        let known = alike.max_by_key(|known| known.name == one.name);
+        if let Some((problem, fix)) = fault(&one, known, lines.get(&key).copied()) {
+            return Err(FileError::at(&file.name, one.line, "", problem, fix));
+        }
+        lines.insert(key, one.line);
+        one.is_new = known.is_none();
+        Ok(one)
+    });
+    Ok(checked.collect())
+}
+
+/// Why a row gets no link, and what helps. `earlier` is the line that has the same name.
+fn fault(one: &Invitee, known: Option<&Known>, earlier: Option<u64>) -> Option<(String, &'static str)> {
+    let Invitee {
+        name, role, email, ..
+    } = one;
+    // The links go back into a spreadsheet.
+    let formula = [name, email]
+        .into_iter()
+        .find(|text| text.starts_with(['=', '+', '-', '@', '#']));
+    Some(if !name.contains(char::is_alphanumeric) {
+        ("has no name".to_owned(), "add one")
+    } else if let Some(text) = formula {
+        (
+            format!("`{text}` looks like a formula or a comment"),
+            "begin with a letter or a digit",
+        )
+    } else if !ROLES.contains(&role.as_str()) {
+        (
+            format!("a list cannot give the role `{role}`"),
+            "write rep, reader, submitter or operator",
+        )
+    } else if let Some(line) = earlier {
+        (
+            format!("`{name}` is in line {line} too"),
+            "give two people two names",
+        )
+    } else {
+        match known? {
+            known if known.name != *name => (
+                format!("`{}` exists already", known.name),
+                "spell the name that way, or give a new person another one",
+            ),
+            known if known.revoked => (
+                format!("`{name}` was revoked"),
+                "to undo that, add this person alone",
+            ),
+            known if known.role != *role => (
+                format!("`{name}` has the role {}, not {role}", known.role),
+                "write that role, or change it for this person alone",
+            ),
+            _ => return None,
+        }
+    })
+}
+
+fn invitee(line: u64, name: &str, role: &str, email: &str) -> Invitee {
+    let name = if name.trim().is_empty() { email } else { name };
+    Invitee {
+        line,
+        name: plain_name(&name.replace(['\u{200b}', '\u{feff}'], "")),
+        role: plain_name(role).to_lowercase(),
+        email: plain_name(email),
+        is_new: true,
+    }
+}
+
+/// At most one row more than a list may have.
+fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
+    let Some(table) = sheet.table(is_header) else {
+        let lines = (1..).zip(sheet.text().unwrap_or_default().lines());
+        let typed = lines.map(|(line, text)| without_header(&sheet.name, line, &split(text)));
+        let cells = sheet.cells().iter();
+        let cells = cells.map(|(line, cells)| without_header(&sheet.name, *line, cells));
+        return typed.chain(cells).flatten().take(ROWS_MAX + 1).collect();
+    };
+    let [login, name, first, last, email, role] =
+        [LOGIN, NAME, FIRST, LAST, EMAIL, ROLE].map(|headers| column(&table.first, headers));
+    let parts = match (login, first.and(last)) {
+        (None, Some(_)) => [first, last],
+        _ => [login.or(name), None],
+    };
+    // Exports repeat their header on each page.
+    let head = table.first.clone();
+    let is_head = |row: &Row<'_>| row.cells().eq(head.cells());
+    let person = |row: Row<'_>| {
+        if noise::is_footer(&row) {
+            return Err(row.error(
+                "",
+                "looks like the end of a table",
+                "if it is a person, add that one alone",
+            ));
+        }
+        let cell = |at: Option<usize>| at.map_or("", |at| row.get(at));
+        Ok(invitee(
+            row.line,
+            &parts.map(cell).join(" "),
+            cell(role),
+            cell(email),
+        ))
+    };
+    let written = table.filter(|row| !row.as_ref().is_ok_and(is_head));
+    written
+        .take(ROWS_MAX + 1)
+        .map(|row| row.and_then(person))
+        .collect()
+}
+
+fn column(row: &Row<'_>, headers: &str) -> Option<usize> {
+    let cells: Vec<String> = row.cells().map(loose_name).collect();
+    headers
+        .split(' ')
+        .find_map(|header| cells.iter().position(|cell| cell == header))
+}
+
+fn is_header(row: &Row<'_>) -> bool {
+    let has = |headers| column(row, headers).is_some();
+    // Except at the very start, `rep` and `user` are rather meant as roles.
+    let is_role =
+        |at: usize| (row.line, at) != (1, 0) && ["rep", "user"].contains(&loose_name(row.get(at)).as_str());
+    let names = |headers| column(row, headers).is_some_and(|at| !is_role(at) || has(ROLE));
+    is_split(row)
+        && row.cells().all(|cell| !cell.contains('@'))
+        && (names(LOGIN) || names(NAME) || has(EMAIL) || (has(FIRST) && has(LAST)))
+}
+
+/// False if the row was read with the wrong separator.
+fn is_split(row: &Row<'_>) -> bool {
+    row.cells().all(|cell| !cell.contains([';', '\t', '|']))
+}
+
+/// The cells of a typed line. Each line may have a separator of its own.
+fn split(line: &str) -> Vec<String> {
+    match Table::find("", line, is_split) {
+        Some(table) => table.first.cells().map(str::to_owned).collect(),
+        None => line.split([';', '\t', '|']).map(str::to_owned).collect(),
+    }
+}
+
+/// Tells a name, a role and an address apart by their looks. `None`: the row is empty.
+fn without_header(file: &str, line: u64, cells: &[String]) -> Option<Result<Invitee, FileError>> {
+    let (mut name, mut role, mut email) = ("", "", "");
+    // Mail programs write `NAME <ADDRESS>`.
+    let parts = cells.iter().flat_map(|cell| cell.split(['<', '>']));
+    for part in parts.map(str::trim).filter(|part| !part.is_empty()) {
+        let field = if part.contains('@') {
+            &mut email
+        } else if ROLES.contains(&part.to_lowercase().as_str()) {
+            &mut role
+        } else {
+            &mut name
+        };
+        if !field.is_empty() {
+            let problem = format!("has both `{field}` and `{part}`");
+            let fix = "write one name, and perhaps an email address and one of the roles rep, reader, submitter and \
+                       operator; other columns need a header, such as `first name, last name, region`";
+            return Some(Err(FileError::at(file, line, "", problem, fix)));
+        }
+        *field = part;
+    }
+    ([name, role, email] != [""; 3]).then(|| Ok(invitee(line, name, role, email)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(bytes: &[u8]) -> Vec<String> {
+        let file = File {
+            name: "list".to_owned(),
+            bytes: bytes.to_vec(),
+        };
+        let known = [
+            ("boss", "operator", false),
+            ("gone", "rep", true),
+            ("old", "rep", false),
+        ];
+        let known = known.map(|(name, role, revoked)| Known {
+            name: name.to_owned(),
+            role: role.to_owned(),
+            revoked,
+        });
+        let rows = read(&file, "rep", &known).unwrap_or_else(|error| vec![Err(error)]);
+        let shown = rows.into_iter().map(|row| match row {
+            Ok(one) => format!("{}/{}/{}/{}", one.name, one.role, one.email, one.is_new),
+            Err(error) => format!("{}: {}", error.line, error.problem),
+        });
+        shown.collect()
+    }
+
+    #[test]
+    fn one_list_in_many_forms() {
+        let wanted = ["Süd 1/rep/s@example.com/true", "Nord 2/reader//true"];
+        for text in [
+            "Süd 1, rep, s@example.com\n\nNord 2;Reader",
+            "Su\u{308}d\u{a0}1 <s@example.com>\r\nNord 2\t\treader\r\n\t\t\r\n",
+            "\u{feff}sep=;\nOur team\n\nArea;E-Mail;Name;Role;\nA;s@example.com;\"Süd 1\";;\nB;;Nord 2;reader;\n",
+            "Name\tVorname\tRolle\tMail\n1\tSüd\trep\ts@example.com\nName\tVorname\tRolle\tMail\n2\tNord\treader\t\n",
+            "Rep,Role,Email\nSüd 1,rep,s@example.com\nNord 2,reader\n",
+        ] {
+            assert_eq!(list(text.as_bytes()), wanted, "{text:?}");
+        }
+        assert_eq!(list(b"S\xfcd 1;s@example.com\nNord 2;reader"), wanted);
+    }
+
+    #[test]
+    fn a_bad_row_says_why_and_the_others_go_on() {
+        assert_eq!(
+            list(b"a,rep\nA\nboss\ngone\nOld\nold\nb,user\n=1+1\n,rep\nc@example.com"),
+            [
+                "a/rep//true",
+                "2: `A` is in line 1 too",
+                "3: `boss` has the role operator, not rep",
+                "4: `gone` was revoked",
+                "5: `old` exists already",
+                "old/rep//false",
+                "7: has both `b` and `user`",
+                "8: `=1+1` looks like a formula or a comment",
+                "9: has no name",
+                "c@example.com/rep/c@example.com/true",
+            ]
+        );
+        assert_eq!(
+            list(b"name,role\na,admin"),
+            ["2: a list cannot give the role `admin`"]
+        );
+        assert_eq!(list(b"name\n\n"), ["0: names nobody"]);
+        assert_eq!(list(&b"a\n".repeat(ROWS_MAX + 1)), ["0: has more than 1000 rows"]);
+    }
+}
