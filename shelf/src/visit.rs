@@ -138,6 +138,9 @@ pub struct Answer {
     /// The pack that the rep pointed to with a [`Verdict::Yes`]. `None`: she pointed to none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub confirmed: Option<Confirmed>,
+    /// A [`Verdict::No`] is about the photos up to this job; `None`: about all. Reports leave it out.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub last_job: Option<u64>,
 }
 
 /// A pack of which a rep has said which product it is. It holds the photo and the box themselves, and no index, so that

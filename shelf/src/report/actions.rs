@@ -39,7 +39,7 @@ impl Draft {
         match &self.task {
             // `Refill` and `ItemRef` share an id. A new photo may show the product's empty place, so that `ItemRef`
             // becomes `Refill`, and the rep's answer must stay with the action.
-            Task::Refill | Task::Place => format!("missing:{sku}"),
+            Task::Refill | Task::Place => missing_id(sku),
             Task::MoreFacings { .. } => format!("facings:{sku}"),
             Task::Move {
                 bay, shelf, position, ..
@@ -63,7 +63,15 @@ impl Draft {
 
 /// What the rep has answered to an action or a retake. The latest answer counts.
 pub fn answer_to(id: &str, answers: &[Answer]) -> Option<Answer> {
-    answers.iter().rfind(|answer| answer.action == id).cloned()
+    answers
+        .iter()
+        .rfind(|answer| answer.action == id)
+        .map(Answer::shown)
+}
+
+/// The id of the action for a missing product.
+pub fn missing_id(sku: &str) -> String {
+    format!("missing:{sku}")
 }
 
 /// Writes the actions for all drafts, and sorts them by these keys in turn: the rep's answer (open actions first, those

@@ -54,7 +54,7 @@ impl Report {
         let uncorrected = (!visit.corrections.is_empty()).then(|| Likeness::new(&shelves, basis.index));
         apply(&visit.corrections, photos, &mut shelves, basis.index);
         let likeness = Likeness::new(&shelves, basis.index);
-        questions::apply(&visit.answers, photos, &mut shelves, basis.index);
+        questions::apply(visit, photos, &mut shelves, basis.index);
         let retakes = retakes::retakes(photos, &shelves, &overlaps, visit, texts);
 
         let layout = Layout::new(&shelves);

@@ -1,5 +1,7 @@
 //! Asks the rep about products of which the photos leave open whether they are here. Start with [`Question`].
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::Product;
@@ -7,8 +9,9 @@ use crate::geometry::Area;
 use crate::language::Texts;
 use crate::read::{Index, letters};
 use crate::shelf::{ItemRef, Shelf};
-use crate::visit::{Answer, Confirmed, Photo, Verdict};
+use crate::visit::{Answer, Confirmed, Photo, Verdict, Visit};
 
+use super::actions::{answer_to, missing_id};
 use super::likeness::Likeness;
 use super::{Report, products};
 
@@ -68,6 +71,15 @@ impl Answer {
             verdict: Verdict::No,
             note: String::new(),
             confirmed: None,
+            last_job: None,
+        }
+    }
+
+    /// The answer as reports have it.
+    pub(super) fn shown(&self) -> Answer {
+        Answer {
+            last_job: None,
+            ..self.clone()
         }
     }
 
@@ -103,11 +115,13 @@ impl Answer {
         } else if id.starts_with(ID_START) {
             return Err(BadAnswer::NotYesOrNo);
         }
+        let denied = report.filter(|_| verdict == Verdict::No);
         Ok(Answer {
             action: id.to_owned(),
             verdict,
             note: String::new(),
             confirmed,
+            last_job: denied.and_then(|report| report.shelves.iter().map(|photo| photo.job).max()),
         })
     }
 }
@@ -163,7 +177,7 @@ pub fn questions(
             name,
             family,
             places: likeness.places(&product.sku),
-            answer: answer_about(&product.sku, answers).cloned(),
+            answer: answer_about(&product.sku, answers).map(Answer::shown),
         }
     };
     let mut questions: Vec<Question> = asked.iter().map(write).collect();
@@ -171,9 +185,10 @@ pub fn questions(
     questions
 }
 
-/// Corrects the names of packs by the rep's answers. A `no` takes the product's name from all packs. A `yes` gives it to
-/// the pack that she pointed to, on all photos that show this pack.
-pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], index: &Index) {
+/// Corrects the names of packs by the rep's answers. A `no` takes the product's name from the packs that she has denied.
+/// A `yes` gives it to the pack that she pointed to, on all photos that show this pack.
+pub fn apply(visit: &Visit, photos: &[&Photo], shelves: &mut [Option<Shelf>], index: &Index) {
+    let answers = &visit.answers;
     for answer in answers {
         let Some(sku) = answer
             .subject()
@@ -185,18 +200,47 @@ pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>
             .confirmed
             .as_ref()
             .and_then(|pack| find(pack, photos, shelves));
+        let denied = denied(answer, sku, visit, photos, shelves);
         for (photo, shelf) in (0..).zip(shelves.iter_mut()) {
             for (at, facing) in (0..).zip(shelf.iter_mut().flat_map(|shelf| &mut shelf.facings)) {
-                if confirmed == Some(facing.duplicate_of.unwrap_or(ItemRef { photo, index: at })) {
+                let pack = facing.duplicate_of.unwrap_or(ItemRef { photo, index: at });
+                if confirmed == Some(pack) {
                     facing.name(sku, 100, index);
                     facing.candidates.clear();
-                } else if answer.verdict == Verdict::No && facing.sku.as_deref() == Some(sku) {
+                } else if facing.sku.as_deref() == Some(sku) && denied.contains(&pack) {
                     (facing.sku, facing.brand, facing.confidence) = (None, None, 0);
                     facing.likeliest_brand = None;
                 }
             }
         }
     }
+}
+
+/// The packs that a `no` is about: those on the photos that the visit had then. A later photo may show a refill.
+fn denied(
+    answer: &Answer,
+    sku: &str,
+    visit: &Visit,
+    photos: &[&Photo],
+    shelves: &[Option<Shelf>],
+) -> BTreeSet<ItemRef> {
+    let mut packs = BTreeSet::new();
+    if answer.verdict != Verdict::No {
+        return packs;
+    }
+    // Recognition that has taken other packs for the product will do so again. Then she must say that she has refilled.
+    let was_mistaken = visit.corrections.iter().any(|one| one.includes(answer));
+    let is_done = answer_to(&missing_id(sku), &visit.answers).is_some_and(|one| one.verdict == Verdict::Done);
+    let last_job = answer.last_job.filter(|_| !was_mistaken || is_done);
+    for (photo, (source, shelf)) in (0..).zip(photos.iter().zip(shelves)) {
+        if last_job.is_none_or(|last| source.job <= last) {
+            let facings = (0..).zip(shelf.iter().flat_map(|shelf| &shelf.facings));
+            packs.extend(
+                facings.map(|(index, facing)| facing.duplicate_of.unwrap_or(ItemRef { photo, index })),
+            );
+        }
+    }
+    packs
 }
 
 /// The facing that counts for a confirmed pack; `None` if another photo has replaced the pack's.

@@ -60,7 +60,7 @@ enum Finding {
 }
 
 impl<'a> Check<'_, 'a> {
-    /// Decides about each must-stock product. The rep's answer to a question beats the photos.
+    /// Decides about each must-stock product. The rep's answer to a question beats the photos that she had then.
     pub fn stock(&self) -> Stock<'a> {
         let mut stock = Stock::default();
         let mut unseen = Vec::new();
@@ -78,6 +78,7 @@ impl<'a> Check<'_, 'a> {
                     stock.asked.push(product);
                 }
                 None if self.is_seen(product) => self.count(product, &mut stock),
+                Some(Verdict::No) if self.is_refilled(product) => self.count(product, &mut stock),
                 _ => unseen.push(self.place(product)),
             }
         }
@@ -108,6 +109,14 @@ impl<'a> Check<'_, 'a> {
             .iter()
             .filter_map(|at| self.scene.pack(*at));
         packs.any(|pack| pack.facing.sku.is_some() || !self.scene.recognition.used_pictures(pack.at.photo))
+    }
+
+    /// After a `no`, only packs of later photos still have the product's name.
+    fn is_refilled(&self, product: &Product) -> bool {
+        let facings = self.scene.facings(&product.sku).iter();
+        facings
+            .filter_map(|at| self.scene.pack(*at))
+            .any(|pack| pack.facing.sku.as_ref() == Some(&product.sku))
     }
 
     /// True if packs were compared with a picture of this product.

@@ -86,7 +86,11 @@ pub(super) async fn correct(
     {
         learnt = service.pictures.all_learnt(environment).await?;
     }
-    let said = change_list(documents, &by, ASKED, &view, |said| add(said, &new, &learnt)).await?;
+    let last_job = view.jobs.last().map(|job| job.id.0);
+    let said = change_list(documents, &by, ASKED, &view, |said| {
+        add(said, &new, &learnt, last_job)
+    })
+    .await?;
     service.reports.revise_soon(environment, visit).await;
     for correction in &said.corrections {
         for one in &correction.overruled {
@@ -263,7 +267,7 @@ fn check_room(said: &Said, new: &Correction) -> Result<(), ApiError> {
 }
 
 /// A denial is also the answer `no`, which makes a must-stock product missing.
-fn add(said: &mut Said, new: &Correction, learnt: &[Learnt]) {
+fn add(said: &mut Said, new: &Correction, learnt: &[Learnt], last_job: Option<u64>) {
     let same = said.corrections.iter().position(|one| one.id == new.id);
     let mut new = same.map_or_else(|| new.clone(), |at| said.corrections.remove(at));
     for answer in std::mem::take(&mut said.answers) {
@@ -278,7 +282,10 @@ fn add(said: &mut Said, new: &Correction, learnt: &[Learnt]) {
         }
     }
     if new.label == Label::NotHere {
-        said.answers.push(Answer::not_here(&new.sku));
+        said.answers.push(Answer {
+            last_job,
+            ..Answer::not_here(&new.sku)
+        });
     }
     said.corrections.push(new);
 }
@@ -331,7 +338,7 @@ mod tests {
     fn a_denial_comes_and_goes_with_its_answer() {
         let mut said = Said::default();
         for sku in [1, 2, 2] {
-            add(&mut said, &denial(sku), &[]);
+            add(&mut said, &denial(sku), &[], None);
         }
         remove(&mut said, "1");
         assert_eq!(
@@ -350,7 +357,7 @@ mod tests {
                 label: Label::Product,
                 ..denial(1)
             };
-            add(&mut said, &named, &[]);
+            add(&mut said, &named, &[], None);
         }
         assert_eq!(["a", "b"].map(|id| remove(&mut said, id).len()), [0, 1]);
         assert_eq!(said.answers, [Answer::not_here("1")]);

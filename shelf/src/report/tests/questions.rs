@@ -5,7 +5,7 @@ use super::{not_checked, ratio};
 use crate::catalogue::Catalogue;
 use crate::report::questions::QUESTIONS_MAX;
 use crate::report::{BadAnswer, Cause, Report, WhyNotChecked};
-use crate::shelf::Fault;
+use crate::shelf::{Fault, ItemRef};
 use crate::visit::{Answer, Verdict};
 
 /// A customer who wants oat and nut in the store.
@@ -92,6 +92,23 @@ fn a_question_has_the_likeliest_places_and_equal_neighbours_once() {
     assert_eq!(corners.collect::<Vec<_>>(), [(0, 300), (400, 0), (300, 0)]);
     assert_eq!(report.product("nut").unwrap().picture.as_deref(), Some("nut.jpg"));
     assert!(!report.all_checked);
+}
+
+#[test]
+fn a_no_gives_way_only_to_a_new_pack_on_a_later_photo() {
+    let before = "oat*3=199 ~corn:70~nut:6 ?";
+    let mut asked = Visited::pictured(customer(), &[before]);
+    answer(&mut asked, Verdict::No, None);
+    let availability = |job, duplicate_of| {
+        let mut visited = Visited::pictured(customer(), &[before, "nut"]);
+        visited.visit.answers.clone_from(&asked.visit.answers);
+        visited.visit.photos[1].job = job;
+        visited.shelves[1].as_mut().unwrap().facings[0].duplicate_of = duplicate_of;
+        visited.report().figures.availability
+    };
+    assert_eq!(availability(8, None), ratio(2, 2));
+    assert_eq!(availability(7, None), ratio(1, 2));
+    assert_eq!(availability(8, Some(ItemRef { photo: 0, index: 3 })), ratio(1, 2));
 }
 
 #[test]

@@ -314,6 +314,7 @@ impl Visited {
             verdict,
             note: String::new(),
             confirmed: None,
+            last_job: None,
         });
     }
 
