@@ -140,6 +140,7 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<Exit, Failure> {
         found.extend(page.into_iter().rev().map(read).filter(fits));
         end = if oldest < since { span.oldest } else { first };
     }
+    let has_more = found.len() > args.limit || end > span.oldest;
     found.truncate(args.limit);
     let views: Vec<RecordView> = found.into_iter().map(RecordView::from).collect();
     ctx.out.many(&views, |out, views| {
@@ -163,6 +164,9 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<Exit, Failure> {
     })?;
     if views.is_empty() {
         ctx.out.note("The audit log has no such records.");
+    } else if has_more {
+        ctx.out
+            .note("There may be older records; a higher --limit shows them.");
     }
     Ok(Exit::Ok)
 }

@@ -1,10 +1,12 @@
 //! `rebound scale events` and `rebound scale explain --at`: decisions about machines, and their outcomes.
 
 use rebound_api::decisions::EventView;
+use rebound_client::Client;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, to_the_second};
 use rebound_console::shown::reason_lines;
+use rebound_core::limits::DECISIONS_SHOWN;
 use rebound_proto::v1::Decision;
 
 /// How far `explain --at` looks back from the time that the user names, in µs. If this window contains no launch, the
@@ -47,8 +49,35 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
     if views.is_empty() {
         ctx.out
             .note("Nothing was decided about machines in the last week.");
+    } else if let Some(last) = views.get(DECISIONS_SHOWN - 1) {
+        ctx.out
+            .note(&format!("There may be older events: add --until {}", last.at));
     }
     Ok(Exit::Ok)
+}
+
+/// The decisions up to `until` (0: now), the newest first. Reads older pages until `is_enough` says so, or none is left.
+pub async fn decisions(
+    client: &Client,
+    mut until: u64,
+    is_enough: impl Fn(&[Decision]) -> bool,
+) -> Result<Vec<Decision>, Failure> {
+    let mut all: Vec<Decision> = Vec::new();
+    loop {
+        let page = client.decisions(until).await?.decisions;
+        let cut = page.get(DECISIONS_SHOWN - 1).map(|last| last.at_us);
+        all.extend(page);
+        match cut.filter(|at| *at > 1 && !is_enough(&all)) {
+            None => return Ok(all),
+            // One entry's decisions fill the page.
+            Some(at) if at == until => until -= 1,
+            // The next page begins with all decisions of that time.
+            Some(at) => {
+                all.retain(|one| one.at_us > at);
+                until = at;
+            }
+        }
+    }
 }
 
 /// Runs `rebound scale explain --at`: shows the decisions about machines shortly before a time, with the figures behind
@@ -56,13 +85,16 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
 pub async fn at(ctx: &mut Context, stale: Stale, at: &str) -> Result<Exit, Failure> {
     let at = instant(at, "--at")?;
     let client = ctx.reader(stale);
-    let reply = client.decisions(at.max(1)).await?;
-    let launch = reply.decisions.iter().position(|one| one.what == "launch");
+    let is_enough = |all: &[Decision]| {
+        all.iter().any(|one| one.what == "launch")
+            && all.iter().any(|one| at.saturating_sub(one.at_us) > AROUND_US)
+    };
+    let all = decisions(&client, at.max(1), is_enough).await?;
+    let launch = all.iter().position(|one| one.what == "launch");
     let near = |(place, one): &(usize, &Decision)| {
         at.saturating_sub(one.at_us) <= AROUND_US || launch.is_some_and(|launch| *place <= launch)
     };
-    let shown: Vec<EventView> = reply
-        .decisions
+    let shown: Vec<EventView> = all
         .iter()
         .enumerate()
         .filter(near)

@@ -6,6 +6,7 @@ use rebound_api::workers::WorkerView;
 use rebound_client::ClientError;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
+use rebound_proto::v1::Decision;
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -32,12 +33,18 @@ pub async fn job(ctx: &mut Context, job: u64, stale: Stale) -> Result<Exit, Fail
 pub async fn worker(ctx: &mut Context, view: &WorkerView) -> Result<Exit, Failure> {
     let client = ctx.client();
     let scale = client.scale_status().await?;
-    let decisions = client.decisions(0).await?.decisions;
     let machine = scale.machines.iter().find(|one| one.worker == view.worker);
     let mut because = vec![of_worker(view)];
     match machine {
         None => because.push("It is on no machine that the cluster bought and that still runs.".to_owned()),
-        Some(machine) => because.extend(of_machine(machine, &decisions, scale.now_us)),
+        Some(machine) => {
+            let has_launch = |all: &[Decision]| {
+                all.iter()
+                    .any(|one| one.what == "launch" && one.launch == machine.launch)
+            };
+            let decisions = super::events::decisions(&client, 0, has_launch).await?;
+            because.extend(of_machine(machine, &decisions, scale.now_us));
+        }
     }
     print(ctx, because)?;
     Ok(Exit::Ok)

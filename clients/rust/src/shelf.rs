@@ -277,6 +277,7 @@ impl Client {
             });
             let page = page.await?;
             all.unused.extend(page.unused);
+            all.more_unused = page.more_unused;
             if page.learnt.is_empty() {
                 return Ok(all);
             }
@@ -301,11 +302,25 @@ impl Client {
 
     /// The environment's webhook, and the reports that still wait for delivery or whose delivery was given up.
     pub async fn webhook(&self) -> Result<v1::WebhookReply, ClientError> {
-        let make = |timeout_us| v1::WebhookRequest { timeout_us };
-        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
-            shelf(c).webhook(r).await
-        })
-        .await
+        let mut all = v1::WebhookReply::default();
+        loop {
+            let make = |timeout_us| v1::WebhookRequest {
+                timeout_us,
+                after: all.next.clone(),
+            };
+            let page = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+                shelf(c).webhook(r).await
+            });
+            let mut page = page.await?;
+            all.deliveries.append(&mut page.deliveries);
+            all = v1::WebhookReply {
+                deliveries: all.deliveries,
+                ..page
+            };
+            if all.next.is_empty() {
+                return Ok(all);
+            }
+        }
     }
 
     /// Sets the URL to which reports are sent; an empty URL turns the webhook off. Returns the key that signs the

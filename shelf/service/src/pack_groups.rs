@@ -64,10 +64,14 @@ impl Doubts {
 
     /// The packs of an environment's latest visits.
     pub async fn recent(&self, environment: &str) -> Result<Packs, NodeError> {
-        let (at, mut all) = (Time(u64::MAX), Packs::default());
-        let query = ListReports::Before { at, limit: 0 };
-        let mut written = self.documents.read(environment, query).await?.reports;
-        written.retain(|one| one.is_newest);
+        let (mut next, mut written, mut all) = (Some(Time(u64::MAX)), Vec::new(), Packs::default());
+        // A page has all revisions of each report, so it may have few visits.
+        while let Some(at) = next.filter(|_| written.len() < VISITS_MAX) {
+            let query = ListReports::Before { at, limit: 0 };
+            let page = self.documents.read(environment, query).await?;
+            next = page.reports.last().filter(|_| page.more).map(|last| last.at);
+            written.extend(page.reports.into_iter().filter(|one| one.is_newest));
+        }
         for one in written.into_iter().take(VISITS_MAX) {
             let packs = match self.of_visit(environment, one).await {
                 // The visit has expired since it was listed.

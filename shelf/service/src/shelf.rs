@@ -291,7 +291,7 @@ async fn pictures(
     request: v1::PicturesRequest,
 ) -> Result<v1::PicturesReply, ApiError> {
     let (after, environment) = (request.after, call.environment());
-    let (all, unusable) = tokio::try_join!(
+    let (all, (unusable, more_unused)) = tokio::try_join!(
         service.pictures.learnt(environment),
         service.galleries.unusable(environment)
     )?;
@@ -303,7 +303,8 @@ async fn pictures(
     let unused = unused.map(|(picture, problem)| v1::UnusedPicture { picture, problem });
     Ok(v1::PicturesReply {
         learnt,
-        unused: unused.take(LIST_MAX as usize).collect(),
+        unused: unused.collect(),
+        more_unused,
     })
 }
 

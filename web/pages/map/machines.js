@@ -72,8 +72,10 @@ export function Machines({ frame, isLive }) {
     if (found?.rows?.length) tell("worker", found.rows[0].id);
     else tell("pool", pool.id);
   }
-  function showWorkers() {
-    go({ table: "workers" });
+  const showWorkers = () => showTable("workers");
+  /** @param {string} table */
+  function showTable(table) {
+    go({ table });
     document.getElementById("tables")?.scrollIntoView();
   }
   /** @param {Pool} pool */
@@ -100,6 +102,7 @@ export function Machines({ frame, isLive }) {
       ${unused.length > 0 &&
       html`<h3>Pools without machines</h3>
         <ul class="unused">${unused.slice(0, UNUSED_SHOWN).map((pool) => html`<li key=${pool.id}><${PoolHead} pool=${pool} /></li>`)}</ul>`}
+      ${unused.length > UNUSED_SHOWN && html`<button class="link" onClick=${() => showTable("pools")}>All pools</button>`}
     </div>
     <ul class="legend stages">
       ${STAGES.map(

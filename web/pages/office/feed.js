@@ -125,7 +125,7 @@ function Photos({ visit }) {
 function Move({ visit, onClose }) {
   const [typed, setTyped] = useState("");
   const search = useSettled(typed.trim());
-  const { value, problem } = useLoad(() => /** @type {Promise<{stores: Store[]}>} */ (call(`/v1/stores${query({ search, limit: STORES_MAX })}`)), [search]);
+  const { value, problem } = useLoad(() => /** @type {Promise<{stores: Store[], next: string | null}>} */ (call(`/v1/stores${query({ search, limit: STORES_MAX })}`)), [search]);
   const move = (/** @type {FormData} */ fields) => call(path`/v1/visits/${visit.id}/store`, { method: "PUT", json: { store: fields.get("store") ?? search } });
   return html`<${Confirm} title="Move this visit" verb="Move" onConfirm=${move} onClose=${onClose}>
     <p>It is now at <bdi>${storeOf(visit)}</bdi>. Its report and its figures follow it to the store that you choose.</p>
@@ -136,6 +136,7 @@ function Move({ visit, onClose }) {
     ${value?.stores.map(
       (one) => html`<label key=${one.store} class="pick"><input type="radio" name="store" required value=${one.store} /><${StoreName} store=${one} /></label>`,
     )}
+    ${value?.next && html`<small>There are more. Search to find them.</small>`}
   <//>`;
 }
 

@@ -5,7 +5,7 @@ import { html, useEffect, useState } from "../common/preact.js";
 import { Dialog, Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { go, link } from "./address.js";
 import { nameOf } from "./figures.js";
-import { ask } from "./insight.js";
+import { allRows } from "./insight.js";
 import { TREND, firstDay, lastDay, periodName } from "./periods.js";
 import { Name, pageOf } from "./tables.js";
 import { COMMON, DIMENSIONS } from "./words.js";
@@ -76,7 +76,7 @@ export function Filters({ question, extra = [] }) {
  */
 async function valuesOf(question, dimension) {
   const range = { period: "all", from: firstDay(question.period, question.to, 1 - TREND), to: lastDay(question.period, question.to) };
-  const { rows } = await ask(question, { ...range, by: dimension, compare: "false" });
+  const rows = await allRows(question, { ...range, by: dimension, compare: "false" });
   // Prices have a row for each currency.
   return [...new Map(rows.map((row) => [row.key[dimension], row])).values()];
 }

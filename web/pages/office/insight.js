@@ -61,6 +61,20 @@ export function ask(question, more = {}) {
   return answer;
 }
 
+/**
+ * All rows of a view, however many calls that takes.
+ * @param {Partial<Question>} question
+ * @param {Values} more
+ */
+export async function allRows(question, more) {
+  let { rows, total } = await ask(question, more);
+  while (rows.length < total) {
+    const page = await ask(question, { ...more, offset: String(rows.length) });
+    [rows, total] = [rows.concat(page.rows), page.rows.length && page.total];
+  }
+  return rows;
+}
+
 /** Has the next questions asked anew, after a change of the facts. */
 export function forgetAnswers() {
   fresh.clear();

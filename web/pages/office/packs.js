@@ -66,6 +66,7 @@ export function Packs({ canChange }) {
       </ul>
       ${value.without_photo > 0 && html`<small>Not shown: ${counted(value.without_photo, "pack")} on photos that were not uploaded to Rebound, or are deleted.</small>`}
       ${value.groups.length < Math.min(value.total_groups, GROUPS_MAX) && html`<div><button onClick=${() => setLimit(limit + STEP)}>Show more</button></div>`}
+      ${value.groups.length >= GROUPS_MAX && value.total_groups > GROUPS_MAX && html`<small>Further groups appear as these get their names.</small>`}
     </section>`}`;
 }
 

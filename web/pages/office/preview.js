@@ -128,7 +128,7 @@ function BadRows({ outcome: { bad_rows: rows, bad_row_count: total } }) {
   const load = async (/** @type {Ask} */ { offset, limit }) => ({ rows: rows.slice(offset, offset + limit), total: rows.length });
   return html`<section class="stack">
     <h3>${counted(total, "row")} with errors</h3>
-    <p class="quiet">Correct the file and choose it again, or leave out what is wrong.</p>
+    <p class="quiet">Correct the file and choose it again, or leave out what is wrong.${total > rows.length && ` The table has the first ${counted(rows.length, "row")}.`}</p>
     <${Table} label="errors" columns=${columns} load=${load} rowKey=${(/** @type {BadRow} */ row) => rows.indexOf(row)} hasSearch=${false} limit=${5} />
   </section>`;
 }

@@ -9,7 +9,7 @@ import { Reviewed } from "./figures.js";
 import { PeriodPicker } from "./filters.js";
 import { ask } from "./insight.js";
 import { firstDay, isDay, periodName } from "./periods.js";
-import { Download, Name, pageOf } from "./tables.js";
+import { CutNotice, Download, Name, pageOf } from "./tables.js";
 import { DIMENSIONS } from "./words.js";
 
 /** @import { Ask, Column } from "../common/table.js" */
@@ -72,12 +72,14 @@ function Accuracy({ question }) {
 }
 
 /** @param {{question: Question, answer: Answer}} props */
-function Slices({ question, answer: { rows, by: [by] } }) {
+function Slices({ question, answer }) {
+  const { rows, by: [by] } = answer;
   /** @type {Column<Row>[]} */
   const columns = [{ title: DIMENSIONS[by], sort: by, cell: (row) => html`<${Name} row=${row} dimension=${by} />` }];
   for (const [name, title] of TITLES) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} figure=${row.figures[name]} label="" />` });
   return html`<section class="card"><div class="stack">
     <div class="row spread"><h2>By ${by}</h2><${Download} question=${question} more=${{ by }} /></div>
+    <${CutNotice} answer=${answer} />
     <${Table} label="rows by ${by}" columns=${columns} limit=${12} hasSearch=${rows.length > 12}
       load=${(/** @type {Ask} */ ask) => pageOf(rows, ask)} rowKey=${(/** @type {Row} */ row) => row.key[by]} />
   </div></section>`;

@@ -27,7 +27,7 @@ function likeliest({ place, sku, candidates = [] }, { packs, products }) {
 export function Chooser({ pack, list, isBusy, onChoose }) {
   const [typed, setTyped] = useState("");
   const search = useSettled(typed.trim());
-  /** @type {() => Promise<{products: Product[]} | undefined>} */
+  /** @type {() => Promise<{products: Product[], next: string | null} | undefined>} */
   const load = async () => (search ? call(`/v1/products${query({ search, limit: PRODUCTS_MAX })}`) : undefined);
   const { value: found, problem } = useLoad(load, [search]);
   const products = found?.products ?? likeliest(pack, list);
@@ -44,5 +44,6 @@ export function Chooser({ pack, list, isBusy, onChoose }) {
         </button></li>`,
       )}
     </ul>
+    ${found?.next && html`<small>${texts.moreMatches}</small>`}
     ${found && !products.length && html`<p class="empty">${texts.noMatch}</p>`}`;
 }

@@ -158,8 +158,14 @@ pub async fn run(ctx: &mut Context, command: PicturesCommand) -> Result<Exit, Fa
 }
 
 /// All pictures, sorted by product: its pack shots, then its learnt pictures from the oldest on.
-async fn pictures(ctx: &Context, catalogue: &Catalogue) -> Result<Vec<PictureView>, Failure> {
+async fn pictures(ctx: &mut Context, catalogue: &Catalogue) -> Result<Vec<PictureView>, Failure> {
     let reply = ctx.client().pictures().await?;
+    if reply.more_unused > 0 {
+        ctx.out.note(&format!(
+            "Workers could not use {} more pictures than are marked. Replace or remove the marked ones to see the next.",
+            reply.more_unused
+        ));
+    }
     let unused: BTreeMap<_, _> = reply
         .unused
         .into_iter()

@@ -234,11 +234,20 @@ impl Galleries {
         Ok(all)
     }
 
-    /// The pictures that the environment's newest gallery lacks: each digest with the reason.
-    pub async fn unusable(&self, environment: &str) -> Result<Vec<(String, String)>, NodeError> {
-        let newest = self.list(environment).await?.into_iter().take(1);
-        let problems = newest.flat_map(|gallery| gallery.problems);
-        Ok(problems.map(|problem| (problem.digest, problem.why)).collect())
+    /// The pictures that the environment's newest gallery lacks: each digest with the reason, and how many more there are.
+    pub async fn unusable(&self, environment: &str) -> Result<(Vec<(String, String)>, u32), NodeError> {
+        let newest = self
+            .list(environment)
+            .await?
+            .into_iter()
+            .next()
+            .unwrap_or_default();
+        let more = newest.left_out.saturating_sub(newest.problems.len() as u32);
+        let named = newest
+            .problems
+            .into_iter()
+            .map(|problem| (problem.digest, problem.why));
+        Ok((named.collect(), more))
     }
 }
 

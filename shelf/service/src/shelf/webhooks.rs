@@ -1,6 +1,7 @@
 //! The calls about an environment's webhook.
 
 use rebound_core::command::Sent;
+use rebound_core::limits::LIST_MAX;
 use rebound_core::query::ListDocuments;
 use rebound_core::reply::CommandError;
 use rebound_core::state::Document;
@@ -27,14 +28,16 @@ pub(super) async fn webhook(
     let webhook = webhooks.get(environment).await?;
     let query = ListDocuments {
         prefix: REPORT.to_owned(),
-        after: String::new(),
-        limit: 0,
+        after: request.after,
+        limit: LIST_MAX,
         unsent: true,
     };
     let unsent = service.view(call, request.timeout_us, query).await?;
     let lanes = &service.deliveries.lanes;
     let errors = [Receiver::Webhook, Receiver::Bucket].map(|to| lanes.get(environment, to).last_error());
+    let last = unsent.get(LIST_MAX as usize - 1);
     Ok(v1::WebhookReply {
+        next: last.map(|(name, ..)| name.clone()).unwrap_or_default(),
         deliveries: unsent.into_iter().map(delivery).collect(),
         ..shown(call, webhook, errors)
     })
@@ -65,6 +68,7 @@ fn shown(call: &CallContext, webhook: Option<Webhook>, errors: [Option<LastError
         disabled: webhook.as_ref().is_some_and(|webhook| webhook.disabled),
         url: webhook.map(url).unwrap_or_default(),
         deliveries: Vec::new(),
+        next: String::new(),
         webhook_error,
         copy_error,
     }
