@@ -37,6 +37,7 @@ pub struct Frame {
     pub load: Load,
     /// Jobs that have not ended.
     pub jobs: u64,
+    pub delays: Delays,
     pub cost: Cost,
     /// The mode of the buying policy: `off`, `observe` or `act`. None for an environment.
     pub mode: Option<String>,
@@ -82,6 +83,28 @@ impl Load {
         self.workers = self.workers.max(other.workers);
         self.machines = self.machines.max(other.machines);
         self.usd_per_hour = self.usd_per_hour.max(other.usd_per_hour);
+    }
+}
+
+/// Who waits now, and what got no result in time in this day (UTC).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+#[schema(as = MapDelays)]
+pub struct Delays {
+    /// Reps with a visit whose photos are not all read.
+    pub reps_waiting: u64,
+    /// Photos that got their result after their deadline.
+    pub late_today: u64,
+    /// Photos that failed for good, or were dropped at their deadline.
+    pub failed_today: u64,
+}
+
+impl Delays {
+    /// Combines each number with that of `other`.
+    pub fn merge(&mut self, other: Delays, combine: fn(u64, u64) -> u64) {
+        self.reps_waiting = combine(self.reps_waiting, other.reps_waiting);
+        self.late_today = combine(self.late_today, other.late_today);
+        self.failed_today = combine(self.failed_today, other.failed_today);
     }
 }
 
@@ -194,6 +217,8 @@ pub struct Environment {
     pub name: String,
     pub load: Load,
     pub jobs: u64,
+    #[serde(default)]
+    pub delays: Delays,
     pub today_usd: f64,
     pub today_usd_max: Option<f64>,
 }

@@ -28,9 +28,11 @@ mod sample;
 mod series;
 mod stories;
 mod tables;
+mod today;
 
 use history::History;
 use sample::{Sample, Viewpoint};
+use today::Today;
 
 /// How long a call waits for the next frame.
 const FRAME_WAIT: Duration = Duration::from_secs(3);
@@ -158,6 +160,10 @@ impl LiveMap {
             out_of_reach: backend.out_of_reach(),
             age: freshness.and_then(|freshness| freshness.age),
             previous: before.as_ref().map(|before| before.sample.at),
+            today: self.history.get().map(|history| {
+                let last = before.as_ref().and_then(|before| before.sample.today.as_ref());
+                Today::after(last.or(history.before_start.as_ref()), moment.now, &moment.totals)
+            }),
         };
         let decisions = decisions(node, about(Topic::Any)).await?;
         let (sample, pools) = Sample::new(&moment, &viewpoint, decisions);

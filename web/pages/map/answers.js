@@ -8,7 +8,7 @@ import { StoryLink } from "./view.js";
 
 /** @import { Format } from "../common/format.js" */
 /** @import { Children } from "../common/ui.js" */
-/** @import { Decision, Frame, Load } from "./types.js" */
+/** @import { Decision, Delays, Frame, Load } from "./types.js" */
 
 /** From this share of a deadline or a cap on, the page warns. */
 const WARN_FROM = 0.8;
@@ -19,22 +19,27 @@ const HOLDS = { freeze: "Buying is frozen", brake: "A brake is on", shortage: "N
 /**
  * Whether photos are in time.
  * @param {Load} load
+ * @param {Delays} [delays]
  * @returns {{tone: string, icon: "alert" | "clock" | "check", words: string}}
  */
-export function verdict({ late, waiting, running, oldest_seconds: age, deadline_seconds: allowed }, isShort = false) {
+export function verdict({ late, waiting, running, oldest_seconds: age, deadline_seconds: allowed }, delays, isShort = false) {
   if (late) return { tone: "bad", icon: "alert", words: `${counted(late, "photo")} late` };
   if (isShort || (allowed && age >= allowed * WARN_FROM)) return { tone: "warn", icon: "clock", words: "At risk" };
+  if (delays?.late_today) return { tone: "warn", icon: "clock", words: `${count(delays.late_today)} late today` };
+  if (delays?.failed_today) return { tone: "warn", icon: "alert", words: `${count(delays.failed_today)} failed today` };
   return { tone: "good", icon: "check", words: waiting + running ? "In time" : "Nothing waits" };
 }
 
 /** @param {{frame: Frame}} props */
 export function Answers({ frame }) {
-  const { load, cost } = frame;
-  const { tone, icon, words } = verdict(load, frame.holds.some((hold) => hold.kind === "shortage"));
+  const { load, cost, delays } = frame;
+  const { tone, icon, words } = verdict(load, delays, frame.holds.some((hold) => hold.kind === "shortage"));
+  const spoken = words.endsWith("today") ? "Some photos got no result in time today." : `Photos are ${load.late ? "late" : "at risk"}.`;
   return html`<${Answer} question="Are we in time?">
-      <span class="for-readers" role="status">${tone === "good" ? "" : `Photos are ${load.late ? "late" : "at risk"}.`}</span>
+      <span class="for-readers" role="status">${tone === "good" ? "" : spoken}</span>
       <strong class=${tone}><${Icon} name=${icon} />${words}</strong>
       <p><b>${count(load.waiting)}</b> waiting and <b>${count(load.running)}</b> running, in ${counted(frame.jobs, "job")}</p>
+      ${delays && html`<p>${counted(delays.reps_waiting, "rep")} waiting · today ${count(delays.late_today)} late, ${count(delays.failed_today)} failed</p>`}
       <${Meter} name="Oldest photo" value=${load.oldest_seconds} limit=${load.deadline_seconds} format=${duration} />
     <//>
     <${Answer} question="What does it cost?">

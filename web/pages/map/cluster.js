@@ -11,11 +11,11 @@ import { go, StoryLink, tell } from "./view.js";
 /** @param {{frame: Frame}} props */
 export function Environments({ frame }) {
   /** @param {Frame["environments"][0]} environment */
-  function row({ name, load, today_usd: today, today_usd_max: cap }) {
-    const { tone, words } = verdict(load);
+  function row({ name, load, delays, today_usd: today, today_usd_max: cap }) {
+    const { tone, words } = verdict(load, delays);
     return html`<tr key=${name}>
       <td><${StoryLink} kind="environment" id=${name} /></td>
-      <td><span class="badge ${load.waiting + load.running ? tone : ""}">${words}</span></td>
+      <td><span class="badge ${load.waiting + load.running || tone !== "good" ? tone : ""}">${words}</span></td>
       <td class="number">${count(load.waiting)}</td>
       <td class="number">${count(load.running)}</td>
       <td class="number">${dollars(today)}${cap !== null && html`<small> of ${money(cap)}</small>`}</td>

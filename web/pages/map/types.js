@@ -10,6 +10,7 @@
  * @property {boolean} has_leader
  * @property {Load} load
  * @property {number} jobs
+ * @property {Delays} [delays] Older servers lack it.
  * @property {Cost} cost
  * @property {string | null} mode
  * @property {{high: number, low: number} | null} threshold
@@ -17,13 +18,14 @@
  * @property {Region[]} regions
  * @property {{id: string, address: string, role: string, silent: string | null}[]} servers
  * @property {Pool[]} pools
- * @property {{name: string, load: Load, jobs: number, today_usd: number, today_usd_max: number | null}[]} environments
+ * @property {{name: string, load: Load, jobs: number, delays?: Delays, today_usd: number, today_usd_max: number | null}[]} environments
  * @property {Decision[]} decisions
  */
 
 /**
  * @typedef {Record<"waiting" | "running" | "late" | "oldest_seconds" | "workers" | "machines" | "usd_per_hour", number>
  *   & {deadline_seconds: number | null}} Load
+ * @typedef {Record<"reps_waiting" | "late_today" | "failed_today", number>} Delays
  * @typedef {Record<"hour_usd" | "hour_usd_max" | "today_usd_max" | "machines_max", number | null> & {today_usd: number}} Cost
  * @typedef {{name: string, place: {city: string, latitude: number, longitude: number} | null, load: Load}} Region
  * @typedef {Record<"id" | "region" | "zone" | "instance_type" | "market" | "state", string>

@@ -1,7 +1,7 @@
 //! Reads for the live map. Every server answers them alike, and none needs a leader.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::jobs::{jobs_lookup, with_past};
 use super::{Context, JobView, Overview, Query, machine_state};
@@ -9,7 +9,7 @@ use crate::limits::LIST_SOON_MAX;
 use crate::reply::CommandError;
 use crate::state::fleet::decisions::Decision;
 use crate::state::past::Lookup;
-use crate::state::{Control, DecisionKind, Job, Machine, Member, Phase};
+use crate::state::{Control, DecisionKind, Job, Machine, Member, Phase, State, Totals};
 use crate::types::{EnvId, Index, InstanceId, JobId, MicroUsd, Pool, ReplicaId, Time};
 
 /// How many jobs, the newest first, [`SearchJobs`] looks at.
@@ -44,11 +44,35 @@ impl Query for GetMoment {
             now,
             clock_rate: cx.clock_rate,
             overview: Overview::of(state, now),
+            totals: state
+                .environments
+                .iter()
+                .map(|(_, one)| (one.name.clone(), one.totals))
+                .collect(),
+            reps_waiting: reps_waiting(state),
             control: state.control.get(),
             members: state.members.iter().map(|(id, one)| (id, one.clone())).collect(),
             pools,
         })
     }
+}
+
+fn reps_waiting(state: &State) -> BTreeMap<String, u64> {
+    let unread = state
+        .jobs
+        .live()
+        .filter(|(.., job)| job.waiting() + job.assigned > 0);
+    let visits: BTreeSet<_> = unread
+        .filter_map(|(env, job, _)| state.visit_of(env, job))
+        .collect();
+    let mut reps: BTreeMap<EnvId, BTreeSet<String>> = BTreeMap::new();
+    for (env, id) in visits {
+        let rep = state.visit(env, &id).map(|visit| visit.rep.clone());
+        reps.entry(env).or_default().extend(rep);
+    }
+    reps.into_iter()
+        .filter_map(|(env, reps)| Some((state.environments.get(env)?.name.clone(), reps.len() as u64)))
+        .collect()
 }
 
 /// The cluster at one moment.
@@ -60,6 +84,10 @@ pub struct Moment {
     pub clock_rate: u64,
     /// Photos, workers, machines and money.
     pub overview: Overview,
+    /// What has ever happened to each environment's photos.
+    pub totals: BTreeMap<String, Totals>,
+    /// By environment: how many reps have a visit with photos that are not read yet.
+    pub reps_waiting: BTreeMap<String, u64>,
     /// The buying policy, and what stops it.
     pub control: Control,
     /// All servers.

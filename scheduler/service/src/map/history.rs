@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use rebound_core::types::{SECOND, Time};
 
 use super::sample::Sample;
+use super::today::Today;
 use crate::backend::{MapBackend, SampleLog};
 
 /// How far the history reaches back, in µs.
@@ -25,6 +26,8 @@ const READS_MAX: usize = 1_500;
 /// The samples that this server keeps.
 pub(super) struct History {
     tiers: Vec<Mutex<Tier>>,
+    /// What this server had counted when it stopped.
+    pub before_start: Option<Today>,
 }
 
 struct Tier {
@@ -110,7 +113,11 @@ impl History {
                 let _ = tier.add(&sample);
             }
         }
+        // The first samples after a start have no counts.
+        let mut newest = finest.times().into_iter().rev().take(2 * super::UNWRITTEN_MAX);
+        let before_start = newest.find_map(|at| finest.read(at)?.today);
         History {
+            before_start,
             tiers: tiers.into_iter().map(Mutex::new).collect(),
         }
     }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rebound_api::map::{
-    Cost, Decision, Environment, Frame, Hold, Load, Place, PoolRow, Region, Server, Threshold, pool_id,
+    Cost, Decision, Delays, Environment, Frame, Hold, Load, Place, PoolRow, Region, Server, Threshold,
+    pool_id,
 };
 use rebound_api::text::{clean, time};
 use rebound_core::codec::fleet::{describe_brake, describe_shortage};
@@ -16,6 +17,7 @@ use rebound_core::types::{Market, MicroUsd, Pool, ReplicaId, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
 use super::Audience;
+use super::today::Today;
 use crate::context::PROBE_ENVIRONMENT;
 
 /// Pools in a frame: those with the most machines, then those that are not open, then the cheapest.
@@ -34,6 +36,8 @@ pub(super) struct Viewpoint {
     pub age: Option<Duration>,
     /// The time of the last sample.
     pub previous: Option<Time>,
+    /// `None` until the history is open.
+    pub today: Option<Today>,
 }
 
 /// Stands for the time after `since`, up to `at`. Stored as JSON, so that builds read each other's samples.
@@ -45,20 +49,31 @@ pub(super) struct Sample {
     pub cluster: Frame,
     /// The frames of the environments that have work, machines, costs or a cap, without what all frames have in common.
     pub environments: BTreeMap<String, Frame>,
+    pub today: Option<Today>,
 }
 
 impl Sample {
     /// The sample of a moment, and the rows of all pools.
     pub fn new(moment: &Moment, viewpoint: &Viewpoint, decisions: Vec<Decision>) -> (Sample, Vec<PoolRow>) {
         let (overview, policy) = (&moment.overview, &moment.control.policy);
-        let mut environments = BTreeMap::new();
+        let (mut environments, mut all_delays) = (BTreeMap::new(), Delays::default());
         for (name, share) in &overview.environments {
             let rule = policy.environments.iter().find(|rule| rule.name == *name);
             let cap = rule.map(|rule| rule.day).filter(|cap| *cap > 0);
-            if cap.is_some() || *share != Share::default() {
+            let [late_today, failed_today] = viewpoint.today.as_ref().map_or([0, 0], |today| today.of(name));
+            let delays = Delays {
+                reps_waiting: moment.reps_waiting.get(name).copied().unwrap_or(0),
+                late_today,
+                failed_today,
+            };
+            if name != PROBE_ENVIRONMENT {
+                all_delays.merge(delays, u64::saturating_add);
+            }
+            if cap.is_some() || *share != Share::default() || delays != Delays::default() {
                 let pools = share.pools.keys().map(|pool| pool_row(moment, share, pool));
                 let mut frame = frame_of(share, pools.collect());
                 frame.cost.today_usd_max = cap.map(dollars);
+                frame.delays = delays;
                 environments.insert(name.clone(), frame);
             }
         }
@@ -72,6 +87,7 @@ impl Sample {
             server: viewpoint.own.to_string(),
             stale_seconds: viewpoint.age.map(|age| age.as_secs_f64()),
             has_leader: viewpoint.leader.is_some(),
+            delays: all_delays,
             cost: Cost {
                 hour_usd: Some(dollars(overview.total.spent_hour)),
                 hour_usd_max: Some(dollars(policy.caps.hour)),
@@ -98,6 +114,7 @@ impl Sample {
             at: moment.now,
             cluster,
             environments,
+            today: viewpoint.today.clone(),
         };
         (sample, pools)
     }
@@ -134,6 +151,7 @@ impl Sample {
 fn keep_peaks(frame: &mut Frame, earlier: &Frame) {
     frame.load.keep_peaks(&earlier.load);
     frame.jobs = frame.jobs.max(earlier.jobs);
+    frame.delays.merge(earlier.delays, u64::max);
     frame.cost.today_usd = frame.cost.today_usd.max(earlier.cost.today_usd);
     for old in &earlier.regions {
         match frame.regions.iter_mut().find(|one| one.name == old.name) {
@@ -318,6 +336,7 @@ fn environment(name: &str, frame: &Frame) -> Environment {
         name: name.to_owned(),
         load: frame.load,
         jobs: frame.jobs,
+        delays: frame.delays,
         today_usd: frame.cost.today_usd,
         today_usd_max: frame.cost.today_usd_max,
     }

@@ -69,6 +69,8 @@ fn sample(second: u64, clock_rate: u64, south: u64) -> Sample {
             environments: [("north".to_owned(), share(3)), ("south".to_owned(), share(south))].into(),
         },
         control: State::new().control.get(),
+        totals: BTreeMap::new(),
+        reps_waiting: BTreeMap::new(),
         members: Vec::new(),
         pools: BTreeMap::new(),
     };
@@ -78,6 +80,7 @@ fn sample(second: u64, clock_rate: u64, south: u64) -> Sample {
         out_of_reach: BTreeMap::new(),
         age: None,
         previous: None,
+        today: None,
     };
     Sample::new(&moment, &viewpoint, vec![Decision::default()]).0
 }
