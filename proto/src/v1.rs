@@ -10406,6 +10406,9 @@ pub struct PicturesReply {
     /// Pictures of the catalogue that workers could not use, at most 1000; only if `after` is empty.
     #[prost(message, repeated, tag = "2")]
     pub unused: ::prost::alloc::vec::Vec<UnusedPicture>,
+    /// How many more pictures workers could not use. A gallery names only the first 1000.
+    #[prost(uint32, tag = "3")]
+    pub more_unused: u32,
 }
 /// A part of a shelf photo that a rep has confirmed as a product.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10453,10 +10456,13 @@ pub struct RemovePicturesRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovePicturesReply {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WebhookRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
+    /// `next` of the page before; empty: the first page of deliveries.
+    #[prost(string, tag = "2")]
+    pub after: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WebhookReply {
@@ -10476,6 +10482,9 @@ pub struct WebhookReply {
     /// The same for the copies of this environment's reports in the servers' bucket.
     #[prost(message, optional, tag = "5")]
     pub copy_error: ::core::option::Option<DeliveryError>,
+    /// `after` for more deliveries; empty: there are none.
+    #[prost(string, tag = "6")]
+    pub next: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliveryError {

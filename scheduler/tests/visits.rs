@@ -146,7 +146,7 @@ impl Shop {
 fn namesakes_have_their_own_reports_and_an_unknown_store_is_named() {
     runtime().block_on(async {
         let mut shop = Shop::start(Cluster::start().await).await;
-        for (store, photos, is_unknown) in [("1", 3, false), ("02", 2, true)] {
+        for (store, photos, is_unknown) in [("1", 3, false), ("22", 2, true)] {
             let job = shop.submit("monday", store, photos).await;
             let get = v1::GetVisitRequest {
                 job,
@@ -157,7 +157,7 @@ fn namesakes_have_their_own_reports_and_an_unknown_store_is_named() {
         }
         let refused = shop.read("monday").await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
-        for (address, id, photos) in [("monday@1", "monday", 3), ("monday@02", "monday@02", 2)] {
+        for (address, id, photos) in [("monday@1", "monday", 3), ("monday@22", "monday@22", 2)] {
             assert!(refused.message().contains(address), "{refused}");
             let report = shop.report(address).await;
             assert_eq!((report.visit.as_str(), report.photos.total), (id, photos));
