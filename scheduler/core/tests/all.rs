@@ -7,6 +7,7 @@ mod apply;
 mod buying;
 mod clock;
 mod expected;
+mod founding;
 mod harness;
 mod history;
 mod ids;

@@ -91,19 +91,19 @@ impl Replica {
 
     /// True if this leader can answer the request now. It must have applied an entry of its own term. For some requests
     /// it must also know which servers are unreachable. Requests that depend on the cluster's version must wait until a
-    /// new cluster is initialised.
+    /// new cluster is initialised. So must settings, which that step would overwrite.
     fn may_serve(&self, asked: &ClientRequest) -> bool {
         let request = &asked.request;
-        let needs_version = match request {
+        let needs_begin = match request {
             Request::Command(command) => command.command().since() > crate::version::FIRST,
-            Request::Resume { .. } => true,
+            Request::Resume { .. } | Request::Settings(_) => true,
             Request::Environment(change) => change.recogniser.is_some(),
             _ => false,
         };
         let has_begun = !self.state.members.is_empty();
         self.is_ready()
             && self.knows_who_is_silent(request)
-            && (has_begun || !needs_version)
+            && (has_begun || !needs_begin)
             && !self.waits_for_move(asked)
     }
 
