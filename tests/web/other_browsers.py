@@ -72,7 +72,8 @@ def test_a_visit_with_a_dead_spot_and_a_reload(
     find("//input[@multiple]").send_keys("\n".join(map(str, photos)))
     waiting = f"//p[contains(., '{len(photos)} photos are saved on this phone')]"
     find(waiting)
-    driver.refresh()
+    # Firefox's driver would reload as Shift+F5 does, past the service worker.
+    driver.execute_script("document.body.replaceWith(document.createElement('body')); location.reload()")
     find(waiting)
     tap("Done")
     network.heal()

@@ -9,7 +9,7 @@ use rebound_service::ApiError;
 use rebound_service::backend::Spool;
 use tokio::time::Instant;
 
-/// Most uploads. Each may hold an open file. Their bytes count towards the quotas of the file store.
+/// Most uploads. Their bytes count towards the quotas of the file store.
 const UPLOADS_MAX: usize = 4_096;
 /// An upload without a call is forgotten after this time.
 const IDLE_MAX: Duration = Duration::from_secs(3600);

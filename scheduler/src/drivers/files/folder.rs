@@ -61,7 +61,8 @@ pub(super) struct Received {
     counted: u64,
     /// Parts that are not written yet: to wake a thread for each costs more than the write.
     waiting: Vec<Bytes>,
-    file: Option<File>,
+    /// Whether the file exists. It does not stay open, since thousands of uploads may wait for their next part.
+    is_made: bool,
 }
 
 impl Received {
@@ -74,18 +75,19 @@ impl Received {
     }
 
     /// Makes the file if need be, and writes what waits. Blocks.
-    fn write(&mut self) -> io::Result<&File> {
-        let mut file = match self.file.take() {
-            Some(file) => file,
-            None => {
-                make_parent(&self.path)?;
-                File::create_new(&self.path)?
-            }
-        };
+    fn write(&mut self) -> io::Result<File> {
+        if !self.is_made {
+            make_parent(&self.path)?;
+        }
+        let mut file = File::options()
+            .append(true)
+            .create_new(!self.is_made)
+            .open(&self.path)?;
+        self.is_made = true;
         self.waiting
             .drain(..)
             .try_for_each(|part| file.write_all(&part))?;
-        Ok(self.file.insert(file))
+        Ok(file)
     }
 
     /// Likewise on another thread. If the caller leaves meanwhile, that thread deletes the file.
@@ -150,7 +152,7 @@ impl Spool for Arriving {
         room.and_then(|()| received.add(Bytes::copy_from_slice(&part)))
             .inspect_err(|why| super::failed("upload", &received.name, why))?;
         let bytes = part.len().max(FILE_OVERHEAD as usize) as u32;
-        if received.file.is_none()
+        if !received.is_made
             && let Ok(permit) = received.folder.memory.clone().try_acquire_many_owned(bytes)
         {
             self.memory.push(permit);
@@ -164,9 +166,10 @@ impl Spool for Arriving {
 
     async fn read(mut self: Box<Self>) -> Result<Vec<u8>, FileError> {
         let received = self.take()?;
-        match received.file {
-            Some(_) => blocking(move || std::fs::read(&received.path)).await,
-            None => Ok(received.waiting.concat()),
+        if received.is_made {
+            blocking(move || std::fs::read(&received.path)).await
+        } else {
+            Ok(received.waiting.concat())
         }
     }
 }
@@ -254,7 +257,7 @@ impl Folder {
                 .join(format!("{:032x}", rand::random::<u128>())),
             counted: FILE_OVERHEAD,
             waiting: Vec::new(),
-            file: None,
+            is_made: false,
         })
     }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::{FileBytes, Room, blocking, environment};
+use super::{FileBytes, Room, blocking};
 use crate::{Caller, Json, Problem, Query, Routes};
 
 pub(super) fn routes() -> Routes {
@@ -62,7 +62,7 @@ async fn preview_people(
     body: Body,
 ) -> Result<Json<PeoplePreview>, Problem> {
     let all = caller.access().holders(v1::HoldersRequest::default()).await?;
-    let own = environment(&caller).await?;
+    let own = caller.acts_in().await?;
     let holders = all.into_inner().holders.into_iter();
     let known: Vec<Known> = holders
         .filter(|one| one.environment == own)
