@@ -168,6 +168,14 @@ class InventorySize(TypedDict):
     usd_per_hour: float
 
 
+class Invitee(TypedDict):
+    email: str
+    is_new: bool
+    line: int
+    name: str
+    role: str
+
+
 class Job(TypedDict):
     """
     A list of photos that share one recogniser.
@@ -248,6 +256,16 @@ class MapCost(TypedDict):
     machines_max: NotRequired[int | None]
     today_usd: NotRequired[float]
     today_usd_max: NotRequired[float | None]
+
+
+class MapDelays(TypedDict):
+    """
+    Who waits now, and what got no result in time in this day (UTC).
+    """
+
+    failed_today: NotRequired[int]
+    late_today: NotRequired[int]
+    reps_waiting: NotRequired[int]
 
 
 class MapHold(TypedDict):
@@ -878,6 +896,11 @@ class SignIn(TypedDict):
     secret: str
 
 
+class SkippedLine(TypedDict):
+    line: int
+    why: str
+
+
 class Store1(TypedDict):
     """
     A store. What the catalogue does not say is empty.
@@ -1105,6 +1128,7 @@ class ImportChange(TypedDict):
     added: ImportItems
     before: int
     changed: ImportItems
+    changed_fields: dict[str, int]
     drops_most: bool
     list: str
     removed: ImportItems
@@ -1181,6 +1205,7 @@ class MapEnvironment(TypedDict):
     An environment's work and cost.
     """
 
+    delays: NotRequired[MapDelays]
     jobs: int
     load: MapLoad
     name: str
@@ -1197,6 +1222,7 @@ class MapFrame(TypedDict):
     clock_rate: NotRequired[int]
     cost: NotRequired[MapCost]
     decisions: NotRequired[list[MapDecision]]
+    delays: NotRequired[MapDelays]
     environment: NotRequired[str | None]
     environments: NotRequired[list[MapEnvironment]]
     has_leader: NotRequired[bool]
@@ -1263,6 +1289,11 @@ class PackName(TypedDict):
 
     place: PackPlace
     sku: str
+
+
+class PeoplePreview(TypedDict):
+    people: list[Invitee]
+    skipped: list[SkippedLine]
 
 
 class Person(TypedDict):
