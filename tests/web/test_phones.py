@@ -10,7 +10,7 @@ from conftest import PHONE
 from harness import until
 from PIL import Image
 from playwright.sync_api import expect
-from reps import choose, jpeg, tiles
+from reps import choose, jpeg, link, open_visit, take, tiles, use_link
 
 WATCH_DATABASE = """const open = IDBFactory.prototype.open;
 IDBFactory.prototype.open = function (...given) {
@@ -287,3 +287,146 @@ def test_no_client_dates_a_visit_in_the_future(north, cluster):
     assert [visit["date"] in (before, today()) for visit in north.visits().values()] == [True] * 3
     with pytest.raises(AssertionError, match="cannot be in the future"):
         cluster.run(*here, "visit", "open", "typed", "--store", "101", "--date", "2099-01-01")
+
+
+@pytest.mark.parametrize(("first", "then"), [(0, -1000), (-1000, 0)], ids=["reset", "put right"])
+def test_a_clock_that_changes_offline_does_not_date_the_visit(north, network, new_page, first, then):
+    phone, now = new_page(**PHONE, timezone_id="UTC"), datetime.datetime.now(datetime.UTC)
+    phone.clock.set_system_time(now + datetime.timedelta(first))
+    north.begin_visit(phone)
+    network.cut()
+    phone.clock.set_system_time(now + datetime.timedelta(then))
+    phone.goto(f"{network.url}/rep")
+    visit = open_visit(phone, "101")
+    expect(phone.locator(".top small")).to_contain_text(re.compile(f"{now.year}|{today()[:4]}"))
+    network.heal()
+    assert until("it arrives", lambda: north.visits().get(visit))["date"] in (now.date().isoformat(), today())
+
+
+def test_a_visit_that_always_fails_holds_back_no_other(north, phone):
+    failing = north.begin_visit(phone)
+    phone.route(f"**/{failing}/photos/**", lambda route: route.fulfill(status=503))
+    choose(phone, 400)
+    tiles(phone, "saved", 1)
+    phone.get_by_role("link", name="Visits").click()
+    other = open_visit(phone, "103")
+    choose(phone, 401)
+    expect(phone.locator(".tiles")).to_contain_text(re.compile("Received|Read|Take again"))
+    phone.unroute_all()
+    north.receives(other, 401)
+    north.receives(failing, 400)
+
+
+def test_a_photo_that_another_tab_sends_first_does_not_stop_this_tab(north, phone):
+    visit, tab = north.begin_visit(phone), phone.context.new_page()
+    phone.evaluate("""() => {
+      const read = Blob.prototype.arrayBuffer, held = new Promise((resolve) => (window.goOn = resolve));
+      let count = 0;
+      Blob.prototype.arrayBuffer = async function () {
+        if (!(this instanceof File) && ++count === 2) await held;
+        return read.call(this);
+      };
+      new BroadcastChannel("outbox").onmessage = () => (window.hasHeard = true);
+    }""")
+    choose(phone, 400, 401)
+    tab.goto(phone.url)
+    until("the other tab has sent the first", lambda: phone.evaluate("window.hasHeard"))
+    tab.close()
+    phone.evaluate("goOn()")
+    north.receives(visit, 400, 401)
+
+
+@pytest.mark.parametrize("fault", ["hangs", "ends the tab"])
+def test_a_photo_that_the_browser_never_decodes_goes_as_it_was_taken(north, phone, fault):
+    phone.add_init_script("createImageBitmap = () => new Promise(() => (window.isDecoding = true))")
+    phone.clock.install()
+    visit = north.begin_visit(phone)
+    choose(phone, 400)
+    for _ in range(3):
+        until("the page decodes", lambda: phone.evaluate("window.isDecoding && delete window.isDecoding"))
+        phone.clock.fast_forward(30_000) if fault == "hangs" else phone.reload()
+    north.receives(visit, 400)
+
+
+def test_a_silent_database_is_waited_for_only_once(north, phone):
+    phone.clock.install()
+    visit = north.begin_visit(phone)
+    phone.evaluate("""() => {
+      IDBDatabase.prototype.transaction = () => ({objectStore: () => new Proxy({}, {get: () => () => ({})})});
+    }""")
+    choose(phone, 400)
+    until("the photo shows", lambda: phone.clock.fast_forward(4000) or phone.locator(".tiles [data-state]").count())
+    choose(phone, 401)
+    expect(phone.locator(".tiles [data-state]")).to_have_count(2, timeout=12_000)
+    north.receives(visit, 400, 401)
+
+
+def test_photos_in_a_database_that_does_not_open_are_not_called_missing(north, network, phone):
+    visit = north.begin_visit(phone)
+    network.cut()
+    choose(phone, 400)
+    tiles(phone, "saved", 1)
+    phone.add_init_script(f"{WATCH_DATABASE} window.isBroken = true;")
+    phone.reload()
+    expect(phone.get_by_role("alert")).to_contain_text(re.compile("may still be on this phone.*400.jpg"))
+    phone.evaluate("isBroken = false")
+    network.heal()
+    north.receives(visit, 400)
+    expect(phone.get_by_role("alert")).to_be_hidden()
+
+
+def test_a_photo_that_has_arrived_unconfirmed_is_not_called_missing(north, network, phone):
+    visit = north.begin_visit(phone)
+    network.loses_answer = lambda method, path: method in ("PATCH", "HEAD")
+    choose(phone, 40, 41)
+    north.receives(visit, 40)
+    phone.goto(f"{network.url}/healthz")
+    phone.evaluate(DELETE_DATABASE)
+    phone.goto(f"{network.url}/rep")
+    expect(phone.get_by_role("alert")).to_contain_text(re.compile("1 photo is missing.*41.jpg"))
+
+
+@pytest.mark.parametrize("answer", [{"status": 204}, {"json": {"captive": True}}], ids=["empty", "JSON"])
+def test_a_portal_without_a_page_does_not_confirm_a_visit(north, phone, answer):
+    north.sign_in(phone)
+    phone.route("**/v1/visits/*", lambda route: route.fulfill(**answer), times=1)
+    visit = open_visit(phone, "101")
+    choose(phone, 400)
+    tiles(phone, "", 1)
+    north.receives(visit, 400)
+
+
+def test_the_page_is_saved_for_dead_spots_after_a_first_attempt_broke_off(north, network, phone):
+    lost = []
+    network.loses_answer = lambda method, path: path.endswith("/index.html") and not lost.append(path)
+    use_link(phone, link(north.cluster, north.environment, network.url))
+    until("the attempt breaks off", lambda: phone.wait_for_selector(".top") and lost)
+    until("it is given up", lambda: phone.evaluate("navigator.serviceWorker.getRegistration().then((one) => !one)"))
+    network.heal()
+    expect(phone.locator("html[data-kept]")).to_be_attached()
+
+
+def test_a_browser_that_blocks_storage_gets_advice(network, browser):
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.add_init_script("Object.defineProperty(window, 'localStorage', {get() { throw new Error('denied'); }})")
+        page.goto(f"{network.url}/signin")
+        expect(page.get_by_role("alert")).to_contain_text("Allow cookies and site data")
+
+
+def test_photos_that_she_removed_or_took_again_offline_may_be_refused(north, network, phone, tmp_path):
+    visit = north.begin_visit(phone)
+    network.cut()
+    choose(phone, 400, 401)
+    phone.locator(".tiles button").first.click()
+    phone.get_by_role("button", name="Remove").click()
+    tiles(phone, "saved", 1)
+    phone.locator(".tiles button").click()
+    (tmp_path / "again.jpg").write_bytes(jpeg(402))
+    take(phone, tmp_path / "again.jpg", "Take again")
+    expect(phone.locator(".tiles img")).to_have_js_property("naturalWidth", 402)
+    phone.route("**/uploads", lambda route: route.fulfill(status=413), times=2)
+    network.heal()
+    expect(phone.locator(".tiles")).to_contain_text(re.compile("Received|Read|Take again"))
+    north.receives(visit, 402)
+    expect(phone.get_by_role("button", name="Discard")).to_be_hidden()

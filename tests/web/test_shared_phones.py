@@ -150,3 +150,18 @@ def test_the_api_takes_the_whole_line_of_a_token(cluster, environment):
     for server in cluster.servers:
         answer = cluster.client(None, server=server).get("/v1/visits", headers={"Authorization": f"Bearer {line}"})
         assert answer.status_code == 200
+
+
+def test_signing_out_offline_holds_when_the_storage_is_full(north, network, phone):
+    north.sign_in(phone)
+    phone.evaluate("""() => {
+      for (let size = 1 << 23; size; size >>= 1) {
+        try { localStorage.filler = (localStorage.filler ?? "") + "x".repeat(size); } catch {}
+      }
+    }""")
+    network.cut()
+    phone.on("dialog", lambda dialog: dialog.accept())
+    with phone.expect_navigation():
+        phone.get_by_role("button", name="Sign out").click()
+    network.heal()
+    expect(phone.get_by_role("heading", name="Sign in")).to_be_visible()

@@ -123,7 +123,9 @@ export async function request(url, { method, json, body, headers, signal, silenc
     redirect: "manual",
   }).catch(failed);
   const type = answer.headers.get("Content-Type") ?? "";
-  const isOurs = answer.ok ? !type.startsWith("text/html") : type.startsWith("application/problem+json");
+  // A portal may also answer with JSON, or with nothing. Our servers add this header to every answer.
+  const canConfirm = !method || answer.headers.has("X-Content-Type-Options");
+  const isOurs = answer.ok ? canConfirm && !type.startsWith("text/html") : type.startsWith("application/problem+json");
   // A proxy of ours may find a body too large, or no server. Any other foreign answer says nothing about the call.
   if (!isOurs && ![413, 502, 503, 504].includes(answer.status)) failed(Problem.intercepted());
   if (isOurs && answer.headers.get("Cache-Control") === "no-store") setClock(answer.headers.get("Date"));

@@ -4,16 +4,24 @@ import { keep, kept } from "./storage.js";
 
 /** A smaller error may be the delay of the answer. */
 const TOLERANCE_MS = 60_000;
+/** A longer time since the last answer means that the phone's clock has jumped. */
+const OFFLINE_MS_MAX = 180 * 24 * 3600 * 1000;
+
+/** @type {{at: number, errorMs: number} | null} When the clocks were last compared, and how far the phone's was ahead. */
+let last = kept("clock");
 
 /** @param {string | null} date The header `Date` of an answer that no cache has kept. */
 export function setClock(date) {
   const at = Date.parse(date ?? "");
-  if (Math.abs(at - now()) > TOLERANCE_MS) keep("clock", { at, errorMs: Date.now() - at });
+  if (!at) return;
+  const [known, measured] = [last?.errorMs ?? 0, Date.now() - at];
+  const errorMs = Math.abs(measured - known) > TOLERANCE_MS ? measured : known;
+  keep("clock", (last = { at: Date.now() - errorMs, errorMs }));
 }
 
-/** In ms since 1970. */
+/** In ms since 1970. The phone's clock may have been put right since the last answer, or reset by an empty battery. */
 export function now() {
-  const { at, errorMs } = kept("clock") ?? { at: 0, errorMs: 0 };
-  // A time before the last comparison means that the phone's clock was put right since.
-  return Date.now() - errorMs >= at ? Date.now() - errorMs : Math.max(at, Date.now());
+  if (!last) return Date.now();
+  const { at, errorMs } = last;
+  return [Date.now() - errorMs, Date.now()].find((time) => time > at - TOLERANCE_MS && time < at + OFFLINE_MS_MAX) ?? at;
 }

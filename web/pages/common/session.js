@@ -71,6 +71,7 @@ export async function askSession(signal) {
   try {
     if (kept(SIGNED_OUT)) await call(SESSION, { method: "DELETE", person: kept(SIGNED_OUT), signal });
     const session = await call(SESSION, { signal });
+    if (!session?.role) throw Problem.intercepted();
     if (personOf(kept(SIGNED_OUT)) === personOf(session)) throw new Problem(401, "You have signed out.");
     signedIn(session);
     return session;
@@ -118,9 +119,11 @@ export function regainAccess() {
  * @param {Session} session
  */
 export async function signOut(session) {
-  keep(SIGNED_OUT, { environment: session.environment, name: session.name });
   access = "left";
-  await erase();
+  // This comes first, and so makes room in a full storage.
+  const erased = erase();
+  keep(SIGNED_OUT, { environment: session.environment, name: session.name });
+  await erased;
   // The next call of `askSession` tries again.
   await call(SESSION, { method: "DELETE", signal: AbortSignal.timeout(2500) }).catch(() => {});
   location.reload();

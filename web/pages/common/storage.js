@@ -2,7 +2,10 @@
 
 /** A database that is silent for this long counts as broken. Safari's may never answer. */
 const PATIENCE_MS = 8000;
+/** Until it has answered again, it gets only this long. Each photo and tap waits for it. */
+const SHORT_PATIENCE_MS = 500;
 
+let patienceMs = PATIENCE_MS;
 /** @type {Promise<IDBDatabase> | undefined} */
 let database;
 
@@ -38,7 +41,10 @@ export function transact(name, mode, ask) {
   const attempt = () =>
     new Promise((resolve, reject) => {
       const connection = (database ??= open());
-      const timer = setTimeout(() => fail(new DOMException("The database does not answer.", "TimeoutError")), PATIENCE_MS);
+      const timer = setTimeout(() => {
+        patienceMs = SHORT_PATIENCE_MS;
+        fail(new DOMException("The database does not answer.", "TimeoutError"));
+      }, patienceMs);
       const fail = (/** @type {unknown} */ error) => {
         clearTimeout(timer);
         if (database === connection) database = undefined;
@@ -51,6 +57,7 @@ export function transact(name, mode, ask) {
         transaction.onabort = () => fail(transaction.error);
         transaction.oncomplete = () => {
           clearTimeout(timer);
+          patienceMs = PATIENCE_MS;
           resolve(request.result);
         };
       };

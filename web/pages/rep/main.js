@@ -88,7 +88,10 @@ async function keepPage() {
   update();
   addEventListener("online", update);
   document.addEventListener("visibilitychange", () => document.hidden || update());
+  // One lost file ends an installation, and the browser does not try again.
+  const timer = setInterval(() => serviceWorker.getRegistration().then((found) => void (found?.installing || update()), () => {}), 5000);
   const { active } = await serviceWorker.ready;
+  clearInterval(timer);
   document.documentElement.dataset.kept = "";
   // A tab stays open for weeks. It takes a new release on the list of visits, where a reload loses nothing.
   const renew = () => active?.state === "redundant" && !location.hash && !isAdding() && !changes.some((one) => one.unsaved) && location.reload();

@@ -41,8 +41,10 @@ const SYNC_MS = 3000;
 export let changes = [];
 /** Fires `change` when the list or one of its changes has changed. */
 export const outbox = new EventTarget();
-/** @type {Set<number>} The numbers of confirmed and discarded changes. */
-const settled = new Set();
+/** False while the database cannot be read. It may then have changes that this tab lacks. */
+export let isReadable = true;
+/** @type {Map<number, boolean>} The numbers of confirmed (true) and discarded changes. */
+const settled = new Map();
 /** @type {Set<number>} The numbers of other people's changes. They wait for their owners. */
 const foreign = new Set();
 const otherTabs = new BroadcastChannel("outbox");
@@ -107,7 +109,7 @@ export function settle({ number, kind, subject }, isConfirmed) {
 
 /** @type {(number: number, isConfirmed: boolean) => void} */
 function markSettled(number, isConfirmed) {
-  settled.add(number);
+  settled.set(number, isConfirmed);
   const change = changes.find((one) => one.number === number);
   if (!change) return;
   Object.assign(change, { isConfirmed, photo: undefined, problem: undefined, unsaved: undefined });
@@ -125,7 +127,8 @@ function sync(drafts = []) {
     const number = () => (lastNumber = Math.max(lastNumber, Date.now() * 1000) + 1 + Math.floor(Math.random() * 999));
     /** @type {Change[]} */
     const added = drafts.map((draft) => ({ ...draft, number: number() }));
-    let hasChanged = false;
+    let hasChanged = isReadable !== Boolean(stored);
+    isReadable = Boolean(stored);
     for (const change of [...changes, ...added]) {
       const isStored = stored?.includes(change.number);
       if (settled.has(change.number) || (isStored && !change.isEdited && !change.unsaved)) continue;
@@ -134,6 +137,8 @@ function sync(drafts = []) {
       hasChanged = true;
     }
     changes.push(...added);
+    // Another tab may have sent the first while this one stored the last.
+    for (const { number } of added) if (settled.has(number)) markSettled(number, Boolean(settled.get(number)));
     if (hasChanged) changed();
   }));
 }

@@ -5,11 +5,11 @@ import { whomToAsk } from "../common/inviter.js";
 import { dayAndTime } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { access } from "../common/session.js";
-import { Icon } from "../common/ui.js";
-import { changed, settle, useChanges } from "./outbox.js";
-import { isRefused, retry } from "./sender.js";
+import { Icon, useLoad } from "../common/ui.js";
+import { changed, isReadable, settle, useChanges } from "./outbox.js";
+import { isRefused, next, retry } from "./sender.js";
 import { texts } from "./texts.js";
-import { crossOff, lostPhotos } from "./unsent.js";
+import { crossOff, crossOffArrived, lostPhotos } from "./unsent.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Problem } from "../common/api.js" */
@@ -62,7 +62,7 @@ function Sending({ problem }) {
   const waiting = useChanges().filter((change) => !change.isConfirmed);
   const photos = waiting.filter((change) => change.kind === "photo");
   const unsaved = waiting.find((change) => change.unsaved)?.unsaved;
-  const current = waiting.find((change) => !isRefused(change));
+  const current = next();
   // A slow upload starves the other calls, so its progress counts for more than their failure.
   const trouble = current?.problem ?? (current?.progress ? undefined : problem);
   const headline = access === "granted" ? trouble && cause(trouble) : `${texts.signedOut} ${whomToAsk()}`;
@@ -87,6 +87,7 @@ function cause({ status, field }) {
 /** Names the photos that she must take or choose again, until she has seen that. */
 function Losses() {
   const lost = lostPhotos(useChanges());
+  useLoad(async () => lost.length > 0 && crossOffArrived(lost).then(changed), [lost.length]);
   const seen = () => {
     for (const { id } of lost) crossOff(id);
     changed();
@@ -94,7 +95,7 @@ function Losses() {
   return (
     lost.length > 0 &&
     html`<div class="notice bad stack" role="alert">
-      <p>${texts.lost(lost.length)}</p>
+      <p>${isReadable ? texts.lost(lost.length) : texts.outOfReach}</p>
       <ul class="stack">
         ${lost.map(({ id, visit, name, at }) => html`<li key=${id}><a href=${path`#visit=${visit}`}><bdi>${name}</bdi>, ${dayAndTime(new Date(at).toISOString())}</a></li>`)}
       </ul>

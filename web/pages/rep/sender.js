@@ -3,8 +3,9 @@
 // The changes of a visit go in order, so Done never overtakes a photo. Each is safe to repeat, so neither a lost answer
 // nor a second tab counts anything twice.
 
-import { Problem, call, path } from "../common/api.js";
+import { Problem, call, path, query } from "../common/api.js";
 import { access } from "../common/session.js";
+import { keep, kept } from "../common/storage.js";
 import { photoUrl } from "../report/photos.js";
 import { rememberImage } from "./copies.js";
 import { changed, changes, edit, outbox, settle } from "./outbox.js";
@@ -16,9 +17,14 @@ import { sendPhoto } from "./tus.js";
 const PAUSE_MS_MAX = 5000;
 /** A quota may have room again after this time. */
 const QUOTA_PAUSE_MS = 10_000;
+/** A browser may hang on a huge photo, or end the tab. It gets this many attempts, each of this length. */
+const SHRINK_ATTEMPTS = 3;
+const SHRINK_MS = 30_000;
 
 /** How many attempts in a row have brought nothing. */
 let failures = 0;
+/** @type {Map<string, number>} When an attempt last failed, for each visit. */
+const failedAt = new Map();
 
 export function startSending() {
   addEventListener("online", changed);
@@ -54,19 +60,32 @@ function nextChange(ms = PAUSE_MS_MAX) {
 async function shrinkForever() {
   for (;;) {
     const change = changes.find(({ isOriginal, photo }) => isOriginal && photo);
-    if (change?.photo) edit(change, { isOriginal: false, photo: await shrink(change.photo).catch(() => change.photo) });
+    if (change?.photo) await attemptShrink(change, change.photo);
     else await nextChange();
   }
 }
 
-/** The next change to send. A refused photo holds back Done, but no other photo. A refused visit holds back all. */
-function next() {
+/** @type {(change: Change, original: Blob) => Promise<void>} */
+async function attemptShrink(change, original) {
+  const attempts = kept("shrinking")?.[change.number] ?? 0;
+  keep("shrinking", { [change.number]: attempts + 1 });
+  const shrunk = attempts < SHRINK_ATTEMPTS ? shrink(original).catch(() => original) : original;
+  const photo = await Promise.race([shrunk, new Promise((resolve) => setTimeout(resolve, SHRINK_MS))]);
+  if (photo) edit(change, { isOriginal: false, photo });
+}
+
+/**
+ * The next change to send. A refused photo holds back Done, but no other photo. A refused visit holds back all its changes.
+ * After a failure, the other visits have their turn.
+ */
+export function next() {
   const waiting = changes.filter((change) => !change.isConfirmed);
   const refused = waiting.filter(isRefused);
   /** @type {(blocker: Change, change: Change) => boolean} */
   const blocks = (blocker, change) =>
     blocker === change ||
     (blocker.visit === change.visit && (blocker.kind === "open" || (blocker.kind === "photo" && change.kind === "done")));
+  waiting.sort((one, other) => (failedAt.get(one.visit) ?? 0) - (failedAt.get(other.visit) ?? 0));
   return waiting.find((change) => !refused.some((blocker) => blocks(blocker, change)));
 }
 
@@ -89,12 +108,25 @@ async function attempt(change) {
     if (change.photo) rememberImage(photoUrl(change.visit, String(change.subject)), change.photo);
     settle(change, true);
   } catch (error) {
+    failedAt.set(change.visit, performance.now());
     // Another tab may have sent it meanwhile.
     if (!change.isConfirmed) change.problem = Problem.from(error);
     if (change.problem?.status === 429) setTimeout(() => retry(change), QUOTA_PAUSE_MS);
+    if (change.kind === "photo" && isRefused(change)) dropIfUnwanted(change);
     changed();
   }
   return change.isConfirmed || isRefused(change);
+}
+
+/**
+ * Gives up a refused photo that she has removed or taken again meanwhile. The new photo takes its place.
+ * @param {Change} refused
+ */
+function dropIfUnwanted(refused) {
+  const { visit, subject, replaces, scene } = refused;
+  const later = changes.find((change) => (change.kind === "remove" ? change.subject : change.replaces) === subject);
+  if (later?.photo) edit(later, { replaces, scene, url: photoUrl(visit, String(later.subject)) + query({ replaces, scene }) });
+  if (later) settle(refused, false);
 }
 
 /** @param {Change} change */
@@ -111,11 +143,12 @@ async function send(change) {
 
 /**
  * Throws the problem, unless it is a conflict with an earlier attempt at the same change. The visit was then moved to
- * another store since, or another tab has shrunk the photo to other bytes.
+ * another store since, or another tab has shrunk the photo to other bytes. A photo that the server lacks counts as removed.
  * @param {Change} change
  * @param {Problem} problem
  */
 async function checkRepeated({ kind, visit, subject }, problem) {
+  if (problem.status === 404 && kind === "remove") return;
   if (problem.status !== 409 || (kind !== "open" && kind !== "photo")) throw problem;
   /** @type {{photos: {id: string}[]}} */
   const { photos } = await call(path`/v1/visits/${visit}/photos`).catch((other) => Promise.reject(other.status === 404 ? problem : other));

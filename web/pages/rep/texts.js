@@ -65,6 +65,7 @@ export const texts = translated(
     keepOpen: "Do not close or reload this page until all is sent.",
     lost: (/** @type {number} */ count) =>
       `${count === 1 ? "1 photo is" : `${count} photos are`} missing: the page was closed too early, or the browser deleted its data. Take or choose again:`,
+    outOfReach: "The browser cannot read what this page has saved. Restart it when nothing is being sent. These unsent photos may still be on this phone:",
     understood: "Understood",
     retry: "Try again",
     discard: "Discard",
@@ -154,6 +155,7 @@ export const texts = translated(
     keepOpen: "Bitte diese Seite nicht schließen oder neu laden, bis alles gesendet ist.",
     lost: (count) =>
       `${count === 1 ? "1 Foto fehlt" : `${count} Fotos fehlen`}: Die Seite wurde zu früh geschlossen, oder der Browser hat ihre Daten gelöscht. Bitte neu aufnehmen oder wählen:`,
+    outOfReach: "Der Browser kann nicht lesen, was diese Seite gespeichert hat. Bitte neu starten, wenn nichts mehr gesendet wird. Diese nicht gesendeten Fotos sind vielleicht noch auf dem Telefon:",
     understood: "Verstanden",
     retry: "Noch einmal",
     discard: "Verwerfen",

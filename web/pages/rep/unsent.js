@@ -1,6 +1,7 @@
 // A note of each chosen photo, from the tap until a server has it. The note is written at once, and outside the database.
 // So the page can say which photos were lost with a closed tab or with the database.
 
+import { call, path } from "../common/api.js";
 import { now } from "../common/clock.js";
 import { person } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
@@ -19,6 +20,17 @@ export function note(id, visit, name) {
 /** @param {string} id */
 export function crossOff(id) {
   localStorage.removeItem(PREFIX + id);
+}
+
+/**
+ * Asks the server, because its confirmation may have been lost, or an older release may have sent the photo.
+ * @param {Note[]} notes
+ */
+export async function crossOffArrived(notes) {
+  for (const visit of new Set(notes.map((note) => note.visit))) {
+    const { photos } = await call(path`/v1/visits/${visit}/photos`).catch((problem) => (problem.isRefusal ? { photos: [] } : Promise.reject(problem)));
+    for (const { id } of photos) crossOff(id);
+  }
 }
 
 /**
