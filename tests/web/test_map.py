@@ -336,7 +336,10 @@ def test_the_page_is_accessible_small_and_self_contained(
 
     assert all(url.startswith(f"{cluster.url}/") for url in urls)
     paths = [urlsplit(url).path for url in urls]
-    files = {"map/index.html", *(path.removeprefix("/assets/") for path in paths if path.startswith("/assets/"))}
+    files = {
+        "map/index.html",
+        *(re.sub(r"/assets/(@\w+/)?", "", path) for path in paths if path.startswith("/assets/")),
+    }
     size = sum((ROOT / "web/pages" / file).stat().st_size for file in files)
     print(f"{len(files)} files of {size} bytes")
     assert {"map/land.svg", "vendor/uplot.js"} <= files

@@ -34,6 +34,8 @@ def test_no_request_gets_a_500_or_an_undocumented_answer(new_cluster: Callable[.
     command += ["--header", f"Rebound-Environment: {world.own}", "--checks", CHECKS]
     # A stream of events never ends.
     command += ["--exclude-path-regex", "/events$", "--no-color", "--seed", "1", "--suppress-health-check", "all"]
+    # schemathesis cannot write a body of tus.
+    command += ["--exclude-operation-id", "resume_upload"]
     examples = os.environ.get("REBOUND_API_EXAMPLES")
     command += ["--max-examples", examples] if examples else ["--max-examples", "4", "--phases", "fuzzing"]
     run = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)

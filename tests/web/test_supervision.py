@@ -120,7 +120,8 @@ def test_open_questions_show_everywhere_until_they_are_answered(
         assert "100" not in printed
     office, rep = new_page(), new_page()
     # An older leader refuses this parameter.
-    office.route(re.compile("compare=false"), lambda route: route.fulfill(status=400, json={}))
+    refusal = {"status": 400, "body": "{}", "content_type": "application/problem+json"}
+    office.route(re.compile("compare=false"), lambda route: route.fulfill(**refusal))
     sign_in(office, team.cluster, team.environment)
     expect(office.locator("[data-figure=availability]")).to_contain_text(re.compile(f"at least 20.0%.*{counts}"))
     expect(office.locator("[data-figure=score]")).to_contain_text("0 scored, 1 open")

@@ -65,6 +65,7 @@ def test_the_page_begins_a_photo_again_after_a_failover(new_cluster, phone):
         visit, network.cut_at = north.begin_visit(phone), 50_000
         choose(phone, 500)
         tiles(phone, "saved", 1)
+        north.api = cluster.client("operator", north.environment, cluster.followers()[0])
         cluster.leader().kill()
         network.heal()
         north.receives(visit, 500)

@@ -148,7 +148,7 @@ def test_visits_are_listed_by_store_rep_state_and_day(cluster: Cluster, environm
         ("b", "S2", "ada", "02"),
         ("c", "S1", "bo", "02"),
     ]:
-        open_visit(client, visit, store, rep=name, date=f"2027-03-{day}")
+        open_visit(client, visit, store, rep=name, date=f"2026-03-{day}")
     ok(client.post("/v1/visits/c/done"))
 
     def listed(query: str, by: httpx.Client = client) -> str:
@@ -159,8 +159,8 @@ def test_visits_are_listed_by_store_rep_state_and_day(cluster: Cluster, environm
         "store=S1",
         "rep=ada",
         "state=complete",
-        "day=2027-03-02",
-        "to=2027-03-01",
+        "day=2026-03-02",
+        "to=2026-03-01",
         "store=S2&rep=bo",
     ]
     assert [listed(query) for query in queries] == [
