@@ -4,6 +4,7 @@ import contextlib
 import gzip
 import http.client
 import http.server
+import io
 import itertools
 import socket
 import threading
@@ -36,7 +37,7 @@ class Network(http.server.ThreadingHTTPServer):
         self.is_cut = False
         # The network is cut when `sent` reaches this.
         self.cut_at = float("inf")
-        self.bytes_a_second = float("inf")
+        self.bytes_a_second = self.answer_bytes_a_second = float("inf")
         # The status with which a portal answers everything.
         self.portal: int | None = None
         self.holds_events = False
@@ -110,4 +111,7 @@ class Request(http.server.BaseHTTPRequestHandler):
         for name, value in headers if body is None else [*headers, ("Content-Length", str(len(body)))]:
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(body or b"")
+        content = io.BytesIO(body or b"")
+        while piece := content.read(2048):
+            time.sleep(len(piece) / self.server.answer_bytes_a_second)
+            self.wfile.write(piece)

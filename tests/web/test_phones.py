@@ -121,6 +121,17 @@ def test_a_slow_upload_shows_progress_and_goes_on_where_it_broke_off(north, netw
     assert 70_000 < network.sent < len(north.photos(visit)[0]) + 10_000
 
 
+def test_a_slow_answer_is_read_to_its_end_and_a_silent_one_is_given_up(network, phone):
+    size = len(phone.request.get(f"{network.url}/v1/openapi.json").body())
+    phone.goto(f"{network.url}/healthz")
+    phone.evaluate("import('/assets/common/api.js').then(({call}) => void (window.call = call))")
+    ask = "call('/v1/openapi.json', {silenceMs: 3000}).then((api) => api.info.title, (problem) => problem.message)"
+    network.answer_bytes_a_second = size / 4
+    assert phone.evaluate(ask) == "Rebound"
+    network.answer_bytes_a_second = 100
+    assert phone.evaluate(ask) == "The server cannot be reached."
+
+
 def test_a_server_without_tus_gets_the_whole_photo(north, network, phone):
     visit = north.begin_visit(phone)
     network.change_path = lambda path: path.replace("/uploads", "/unknown")
