@@ -27,9 +27,9 @@ class Storm:
 
     def take_turns(self):
         """The other tenant's rep signs in. Old tabs stay open, and their changes get no answers until then."""
-        self.network.heal()
         self.network.change_path = lambda path: "/lost" if re.match("/v1/(visits/|uploads)", path) else path
         self.network.loses_answer = lambda method, path: bool(re.match("/v1/(visits/|uploads)", path))
+        self.network.portal, self.network.cut_at, self.network.is_cut = None, float("inf"), False
         self.tenants.reverse()
         self.new_tab()
         self.tenants[0].sign_in(self.page)
@@ -37,6 +37,13 @@ class Storm:
         expect(self.page.get_by_role("button", name="Hyper Centre")).to_be_visible()
         self.visit = None
         self.network.heal()
+
+    def hand_over_unsent_visit(self):
+        """Only a visit that no server knows yet could be opened in the wrong account."""
+        self.cut()
+        self.visit = None
+        self.photograph()
+        self.take_turns()
 
     def new_tab(self):
         for old in self.page.context.pages[:-2]:
@@ -131,8 +138,8 @@ class Storm:
 def test_every_photo_that_was_shown_arrives_once_in_its_own_account(north, south, network, phone, seed):
     storm = Storm(seed, [north, south], network, phone)
     faults = [storm.cut, storm.cut_midway, storm.slow, storm.intercept, storm.lose_answers, storm.drop_database]
-    tabs = [storm.close_tab, storm.second_tab, storm.choose_and_close]
-    steps = 2 * faults + 2 * tabs + 10 * [storm.photograph] + 2 * [storm.finish] + 3 * [storm.take_turns]
+    tabs = [storm.close_tab, storm.second_tab, storm.choose_and_close, storm.take_turns, storm.hand_over_unsent_visit]
+    steps = 2 * faults + 2 * tabs + 8 * [storm.photograph] + 2 * [storm.finish]
     storm.dice.shuffle(steps)
     for step in [*steps, storm.check_next_tenant, storm.check_next_tenant]:
         print(step.__name__)
