@@ -134,9 +134,9 @@ def test_a_burst_a_freeze_the_past_and_a_killed_leader(new_cluster: Callable[...
 
     # The slider goes back, key by key, to when the photos waited and buying was frozen.
     def is_frozen() -> bool:
-        with page.expect_response(re.compile("/v1/map/frame")) as answer:
+        with page.expect_response(re.compile("/v1/map/frame.*at=")) as answer:
             page.get_by_role("slider", name="Moment").press("ArrowLeft")
-        return bool(answer.value.json().get("holds"))
+        return bool(page.request.get(answer.value.url).json().get("holds"))
 
     until("the slider reaches the freeze", is_frozen)
     for load in (lambda: None, page.reload):

@@ -199,9 +199,16 @@ def test_a_release_arrives_whole(north, network, phone):
     expect(phone.get_by_role("link", name="New visit")).to_be_visible()
 
     network.loses_answer = lambda method, path: False
-    phone.add_init_script("setInterval(() => dispatchEvent(new Event('online')), 1000)")
-    phone.reload(wait_until="commit")
-    expect(phone.get_by_role("link", name="Begin a visit")).to_be_visible()
+    context = phone.context
+
+    def has_new_release():
+        """Chromium may let the new worker wait for minutes while a tab of the old one is open."""
+        context.pages[0].close()
+        tab = context.new_page()
+        tab.goto(f"{network.url}/rep")
+        return tab.locator("a[href='#new']").inner_text() == "Begin a visit" and tab
+
+    phone = until("the page has the new release", has_new_release, 90, 2)
     network.cut()
     phone.reload()
     expect(phone.get_by_role("link", name="Begin a visit")).to_be_visible()

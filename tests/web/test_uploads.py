@@ -73,9 +73,19 @@ def stored(server: Server, environment: str) -> list[str]:
     return sorted(path.name for path in server.data.glob(f"files/~uploads/*/{environment}/*"))
 
 
+ABANDONED: dict[Server, int] = {}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def count_abandoned(cluster: Cluster) -> None:
+    """Other tests leave small resumable uploads unfinished, which the shared cluster keeps in memory for an hour."""
+    ABANDONED.update({server: arriving(server) for server in cluster.servers})
+
+
 def arriving(server: Server) -> int:
     """Uploads may wait in memory, and other servers' copies count only as files."""
-    return max(int(server.metric("rebound_uploads_arriving")), len(list(server.data.glob("files/.incoming/*"))))
+    uploads = int(server.metric("rebound_uploads_arriving")) - ABANDONED.get(server, 0)
+    return max(uploads, len(list(server.data.glob("files/.incoming/*"))))
 
 
 def usage(cluster: Cluster, environment: str, *change: object) -> Json:

@@ -135,10 +135,13 @@ export async function request(url, { method, json, body, headers, signal, silenc
     if (problem.status === 401) onUnauthorized(problem);
     failed(problem);
   }
-  const reader = answer.status !== 204 && answer.body?.getReader();
+  // A short body comes in a few packets, so it needs no watching part by part.
+  const isShort = Number(answer.headers.get("Content-Length") ?? Infinity) < 8192;
+  const reader = answer.status !== 204 && !isShort && answer.body?.getReader();
   if (!reader) {
+    const content = await answer.arrayBuffer().catch(failed);
     silence.end();
-    return answer;
+    return new Response(content.byteLength ? content : null, answer);
   }
   const parts = new ReadableStream({
     async pull(stream) {

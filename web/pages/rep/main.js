@@ -90,13 +90,17 @@ async function keepPage() {
   document.addEventListener("visibilitychange", () => document.hidden || update());
   // One lost file ends an installation, and the browser does not try again.
   const timer = setInterval(() => serviceWorker.getRegistration().then((found) => void (found?.installing || update()), () => {}), 5000);
-  const { active } = await serviceWorker.ready;
+  await serviceWorker.ready;
   clearInterval(timer);
   document.documentElement.dataset.kept = "";
   // A tab stays open for weeks. It takes a new release on the list of visits, where a reload loses nothing.
-  const renew = () => active?.state === "redundant" && !location.hash && !isAdding() && !changes.some((one) => one.unsaved) && location.reload();
-  active?.addEventListener("statechange", renew);
-  addEventListener("hashchange", renew);
+  const renew = async () => {
+    // The worker names its only cache after its page. It may have changed while this page was loading.
+    const [saved, other] = await caches.keys().catch(() => []);
+    const isOld = serviceWorker.controller && !other && saved?.endsWith("/index.html") && saved !== new URL("index.html", import.meta.url).pathname;
+    if (isOld && !location.hash && !isAdding() && !changes.some((one) => one.unsaved)) location.reload();
+  };
+  setInterval(renew, 3000);
   // Asks the browser not to empty the outbox when the phone runs short of room.
   await navigator.storage?.persist?.();
 }
