@@ -95,9 +95,9 @@ async function keepPage() {
   document.documentElement.dataset.kept = "";
   // A tab stays open for weeks. It takes a new release on the list of visits, where a reload loses nothing.
   const renew = async () => {
-    // The worker names its only cache after its page. It may have changed while this page was loading.
-    const [saved, other] = await caches.keys().catch(() => []);
-    const isOld = serviceWorker.controller && !other && saved?.endsWith("/index.html") && saved !== new URL("index.html", import.meta.url).pathname;
+    // A new worker deletes the last release's page, and keeps its modules.
+    const saved = (/** @type {string} */ file) => caches.match(new URL(file, import.meta.url), { ignoreVary: true }).catch(() => undefined);
+    const isOld = serviceWorker.controller && (await saved("main.js")) && !(await saved("index.html"));
     if (isOld && !location.hash && !isAdding() && !changes.some((one) => one.unsaved)) location.reload();
   };
   setInterval(renew, 3000);

@@ -25,8 +25,11 @@ async function install() {
   await worker.skipWaiting();
 }
 
+/** The last release loses only its page, because a tab may be loading its modules right now. Older ones go whole. */
 async function activate() {
-  for (const name of await caches.keys()) if (name !== PAGE) await caches.delete(name);
+  for (const name of await caches.keys()) {
+    if (name !== PAGE && !(await (await caches.open(name)).delete(name, { ignoreVary: true }))) await caches.delete(name);
+  }
   await worker.clients.claim();
 }
 
@@ -35,7 +38,7 @@ async function activate() {
  * @param {Request} request
  */
 async function savedOrNetwork(file, request) {
-  const saved = await caches.match(file, { cacheName: PAGE, ignoreVary: true }).catch(() => undefined);
+  const saved = await caches.match(file, { ignoreVary: true }).catch(() => undefined);
   return saved ?? fetch(request);
 }
 
