@@ -15,7 +15,7 @@ const DATA_DISK: &str = "bytes on the disk of data_dir";
 const FILES_DISK: &str = "bytes on the disk of the folder files";
 
 impl Folder {
-    /// Keeps a [`Share`] of the folder for each of so many environments.
+    /// Sets the number of environments. Each gets a [`Share`] of `files.quota_mib`.
     pub fn share_among(&self, environments: u64) {
         self.environments.store(environments, Ordering::Relaxed);
     }
