@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from harness import PROGRAMS, ROOT, Cluster, need
 from network import Network
-from playwright.sync_api import Browser, Page, expect, sync_playwright
+from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
 from reps import Tenant
 
 AXE = ROOT / "node_modules/axe-core/axe.min.js"
@@ -87,12 +87,18 @@ def browser() -> Iterator[Browser]:
 def new_page(browser: Browser) -> Iterator[Callable[..., Page]]:
     """Opens pages with cookies of their own and these options of a context. A script's error fails the test."""
     errors: list[str] = []
+
+    def note_breach(line: ConsoleMessage) -> None:
+        # Chromium counts an image that a closing tab draws as a connection. A blocked `fetch` logs a second line.
+        if "Security Policy" in line.text and not line.text.startswith("Connecting to 'blob:"):
+            errors.append(line.text)
+
     with contextlib.ExitStack() as stack:
 
         def open_page(**options: Any) -> Page:  # noqa: ANN401
             page = stack.enter_context(browser.new_context(**options)).new_page()
             page.context.on("weberror", lambda error: errors.append(str(error.error)))
-            page.on("console", lambda line: errors.append(line.text) if "Security Policy" in line.text else None)
+            page.on("console", note_breach)
             return page
 
         yield open_page
