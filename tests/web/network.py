@@ -9,7 +9,7 @@ import itertools
 import socket
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from urllib.parse import urlsplit
 
 # Headers that describe one connection or one encoding.
@@ -44,6 +44,23 @@ class Network(http.server.ThreadingHTTPServer):
         self.loses_answer: Callable[[str, str], bool] = lambda method, path: False
         self.change_path: Callable[[str], str] = lambda path: path
         self.change_body: Callable[[str, bytes], bytes] = lambda path, body: body
+
+    @contextlib.contextmanager
+    def holding(self, held: str) -> Iterator[threading.Event]:
+        """Holds the next answer for this path back until the block ends. The event says that the answer waits."""
+        waits, has_ended = threading.Event(), threading.Event()
+
+        def hold(method: str, path: str) -> bool:
+            if path == held and not waits.is_set():
+                waits.set()
+                has_ended.wait()
+            return False
+
+        self.loses_answer = hold
+        try:
+            yield waits
+        finally:
+            has_ended.set()
 
     def cut(self) -> None:
         self.is_cut = True

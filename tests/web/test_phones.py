@@ -1,5 +1,6 @@
 """The rep's page on phones whose storage, camera, clock or network goes wrong."""
 
+import contextlib
 import datetime
 import re
 from collections import Counter
@@ -9,7 +10,7 @@ import pytest
 from conftest import PHONE
 from harness import until
 from PIL import Image
-from playwright.sync_api import expect
+from playwright.sync_api import Error, expect
 from reps import choose, jpeg, link, open_visit, take, tiles, use_link
 
 WATCH_DATABASE = """const open = IDBFactory.prototype.open;
@@ -178,40 +179,65 @@ def test_her_list_reads_all_its_pages(north, network, phone):
     expect(phone.locator("main li")).to_have_count(3)
 
 
-def publish_release(network):
-    """The servers now have a release in which two modules have changed together."""
+def publish_release(network, name):
+    """The servers now have only a release in which two modules have changed together."""
 
     def change(path, body):
-        body = body.replace(b"StorePicker", b"StoreChooser").replace(b'"New visit"', b'"Begin a visit"')
-        return body.replace(b"/assets/@", b"/assets/@next-") if "/@" not in path or "/@next-" in path else body
+        for old, new in [
+            ("StorePicker", f"Picker{name}"),
+            ('"New visit"', f'"{name}"'),
+            ("/assets/@", f"/assets/@{name}"),
+        ]:
+            body = body.replace(old.encode(), new.encode())
+        return body
 
-    network.change_body, network.change_path = (change, lambda path: path.replace("/@next-", "/@"))
+    network.change_body = change
+    network.change_path = lambda path: path.replace("/@", "/@gone").replace(f"/@gone{name}", "/@")
+
+
+def wake_until(phone, what, condition):
+    """The page looks for a release whenever the phone gets a network."""
+
+    def holds():
+        # The page may be reloading.
+        with contextlib.suppress(Error):
+            return phone.evaluate("dispatchEvent(new Event('online'))") and condition()
+
+    until(what, holds, 90, 0.5)
 
 
 def test_a_release_arrives_whole(north, network, phone):
     north.sign_in(phone)
-    publish_release(network)
     lost = []
     network.loses_answer = lambda method, path: path.endswith("/stores.js") and not lost.append(path)
-    phone.reload()
-    until("one file of the release is lost", lambda: lost)
+    publish_release(network, "Second")
+    wake_until(phone, "one file of the release is lost", lambda: lost)
     phone.reload()
     expect(phone.get_by_role("link", name="New visit")).to_be_visible()
 
     network.loses_answer = lambda method, path: False
-    context = phone.context
-
-    def has_new_release():
-        """Chromium may let the new worker wait for minutes while a tab of the old one is open."""
-        context.pages[0].close()
-        tab = context.new_page()
-        tab.goto(f"{network.url}/rep")
-        return tab.locator("a[href='#new']").inner_text() == "Begin a visit" and tab
-
-    phone = until("the page has the new release", has_new_release, 90, 2)
+    for name in ("Second", "Third"):
+        publish_release(network, name)
+        wake_until(phone, "the open tab has the new release", phone.get_by_role("link", name=name).count)
     network.cut()
     phone.reload()
-    expect(phone.get_by_role("link", name="Begin a visit")).to_be_visible()
+    expect(phone.get_by_role("link", name="Third")).to_be_visible()
+    until("two releases are kept", lambda: sum("@" in name for name in phone.evaluate("caches.keys()")) == 2)
+
+
+def test_a_release_waits_for_the_end_of_a_visit_but_not_for_a_busy_worker(north, network, phone):
+    north.begin_visit(phone)
+    other = phone.context.new_page()
+    other.goto(phone.url)
+    with network.holding("/assets/slow"):
+        other.evaluate("void fetch('/assets/slow').catch(() => {})")
+        phone.evaluate("window.isFirstLoad = true")
+        publish_release(network, "Second")
+        waits = "navigator.serviceWorker.getRegistration().then((one) => Boolean(one.waiting))"
+        wake_until(phone, "the new worker waits for the old one", lambda: phone.evaluate(waits))
+        assert phone.evaluate("window.isFirstLoad")
+        phone.get_by_role("link", name="Visits").click()
+        expect(phone.get_by_role("link", name="Second")).to_be_visible()
 
 
 def test_a_page_with_a_lost_file_says_so_and_loads_again(network, desktop):

@@ -7,9 +7,9 @@ import { openSession, regainAccess, useAccess } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
 import { Loading, useHash, useLoad } from "../common/ui.js";
 import { downloadImage, forgetImages, images } from "../report/photos.js";
-import { isAdding } from "./camera.js";
 import { forgetOld, recallImage, rememberImage } from "./copies.js";
 import { changed, changes, openOutbox } from "./outbox.js";
+import { keepPage } from "./release.js";
 import { startSending } from "./sender.js";
 import { settings } from "./shrink.js";
 import { StorePicker, useStores } from "./stores.js";
@@ -75,34 +75,6 @@ async function loadImage(url) {
   const image = await downloadImage(url);
   rememberImage(url, image);
   return image;
-}
-
-/** Lets the page load without a network, and fetches new releases. Browsers allow this only with HTTPS, or on the same machine. */
-async function keepPage() {
-  const { serviceWorker } = navigator;
-  const update = () =>
-    serviceWorker
-      .register("/assets/rep/sw.js", { scope: "/rep" })
-      .then((registration) => registration.update())
-      .catch((error) => console.warn("The newest page was not saved for dead spots.", error));
-  update();
-  addEventListener("online", update);
-  document.addEventListener("visibilitychange", () => document.hidden || update());
-  // One lost file ends an installation, and the browser does not try again.
-  const timer = setInterval(() => serviceWorker.getRegistration().then((found) => void (found?.installing || update()), () => {}), 5000);
-  await serviceWorker.ready;
-  clearInterval(timer);
-  document.documentElement.dataset.kept = "";
-  // A tab stays open for weeks. It takes a new release on the list of visits, where a reload loses nothing.
-  const renew = async () => {
-    // A new worker deletes the last release's page, and keeps its modules.
-    const saved = (/** @type {string} */ file) => caches.match(new URL(file, import.meta.url), { ignoreVary: true }).catch(() => undefined);
-    const isOld = serviceWorker.controller && (await saved("main.js")) && !(await saved("index.html"));
-    if (isOld && !location.hash && !isAdding() && !changes.some((one) => one.unsaved)) location.reload();
-  };
-  setInterval(renew, 3000);
-  // Asks the browser not to empty the outbox when the phone runs short of room.
-  await navigator.storage?.persist?.();
 }
 
 document.documentElement.lang = language;

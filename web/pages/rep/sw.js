@@ -1,14 +1,18 @@
-// A service worker that serves the page from the phone. It takes over only when it has all files of its release, so a
-// release arrives whole or not at all.
+// A service worker that serves the page from the phone. A release becomes the newest only when the phone has all its
+// files, so it arrives whole or not at all.
+//
+// Every worker serves the newest page, because a browser may keep an old worker for minutes after it has installed a new one.
 
 /** The server puts its release into this path. So this file changes with each release, and the browser installs it. */
-const PAGE = "/assets/rep/index.html";
+const RELEASE = "/assets/";
+/** The name of a cache, and of the page in it. */
+const NEWEST = "/rep/newest";
 /** How the page and its modules name other files. */
 const REFERENCE = /(?:from ?|import ?|src=|href=)"(\.{0,2}\/[^"]+\.(?:js|css|svg))"/g;
 
-/** Saves the page and all that it names. */
-async function install() {
-  const cache = await caches.open(PAGE);
+/** Saves the page and all that it names, and returns the page. */
+async function saveRelease() {
+  const cache = await caches.open(RELEASE);
   const seen = new Set();
   /** @param {URL} url */
   async function save(url) {
@@ -21,16 +25,22 @@ async function install() {
     await cache.put(url, new Response(text, { headers: response.headers }));
     await Promise.all([...text.matchAll(REFERENCE)].map(([, name]) => save(new URL(name, url))));
   }
-  await save(new URL(PAGE, location.href));
-  await worker.skipWaiting();
+  const page = new URL(`${RELEASE}rep/index.html`, location.href);
+  await save(page);
+  return (await cache.match(page, { ignoreVary: true })) ?? Promise.reject(new Error("the browser has emptied its cache"));
 }
 
-/** The last release loses only its page, because a tab may be loading its modules right now. Older ones go whole. */
-async function activate() {
+async function install() {
+  const page = await saveRelease();
+  const newest = await caches.open(NEWEST);
+  const lastPage = await (await newest.match(NEWEST, { ignoreVary: true }))?.text();
+  await newest.put(NEWEST, page);
+  new BroadcastChannel("release").postMessage(RELEASE);
+  // The last release stays, because a tab may be loading its modules right now.
   for (const name of await caches.keys()) {
-    if (name !== PAGE && !(await (await caches.open(name)).delete(name, { ignoreVary: true }))) await caches.delete(name);
+    if (lastPage && name !== NEWEST && name !== RELEASE && !lastPage.includes(`"${name}`)) await caches.delete(name);
   }
-  await worker.clients.claim();
+  await worker.skipWaiting();
 }
 
 /**
@@ -44,8 +54,8 @@ async function savedOrNetwork(file, request) {
 
 const worker = /** @type {ServiceWorkerGlobalScope} */ (/** @type {unknown} */ (self));
 worker.addEventListener("install", (event) => event.waitUntil(install()));
-worker.addEventListener("activate", (event) => event.waitUntil(activate()));
+worker.addEventListener("activate", (event) => event.waitUntil(worker.clients.claim()));
 worker.addEventListener("fetch", (event) => {
   const { pathname } = new URL(event.request.url);
-  if (/^\/(rep$|assets\/)/.test(pathname)) event.respondWith(savedOrNetwork(pathname === "/rep" ? PAGE : pathname, event.request));
+  if (/^\/(rep$|assets\/)/.test(pathname)) event.respondWith(savedOrNetwork(pathname === "/rep" ? NEWEST : pathname, event.request));
 });
