@@ -71,6 +71,19 @@ def test_an_old_tab_of_an_operator_changes_nothing_for_the_next_tenant(north, so
     expect(desktop.get_by_role("link", name="Go on as")).to_contain_text(south.environment)
 
 
+def test_a_late_answer_does_not_sign_the_earlier_person_in_again(north, south, network, desktop):
+    north.sign_in(desktop, "boss", "operator")
+    with network.holding("/v1/session") as waits:
+        desktop.reload()
+        assert waits.wait(60)
+        # Chromium lets equal requests wait for each other, unless a route turns its cache off.
+        tab = desktop.context.new_page()
+        tab.route("**/unused", lambda route: route.continue_())
+        south.sign_in(tab, "boss", "operator")
+    expect(desktop.locator(".bar small")).to_be_visible()
+    assert desktop.request.get(f"{network.url}/v1/session").json()["environment"] == south.environment
+
+
 def test_each_request_of_a_page_names_its_person(north, network, desktop):
     read_report(north, desktop)
     north.sign_in(desktop, "boss", "operator")

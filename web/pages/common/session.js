@@ -21,6 +21,15 @@ export let person = "";
 /** @type {Access} */
 export let access = "granted";
 const changes = new EventTarget();
+let asking = new AbortController();
+
+/** Ends the calls of `askSession`. An answer renews its session, so a late one would bring an earlier person's cookie back. */
+function stopAsking() {
+  asking.abort();
+  asking = new AbortController();
+}
+
+addEventListener("storage", ({ key, newValue }) => key === SESSION && newValue === null && stopAsking());
 
 /** @param {Session | null} session */
 function personOf(session) {
@@ -46,6 +55,7 @@ export function useAccess() {
 
 /** Deletes all that sessions have left in this browser. Unsent changes wait for their owners. */
 async function erase() {
+  stopAsking();
   for (const key of Object.keys(localStorage)) if (!LASTING.test(key)) localStorage.removeItem(key);
   // Copies that stay are never shown to anybody else.
   await transact("copies", "readwrite", (copies) => copies.clear()).catch(() => {});
@@ -64,13 +74,14 @@ export function signedIn(session) {
 
 /**
  * Asks the server who is signed in. First it finishes a signing out, if that found no network.
- * @param {AbortSignal} [signal]
+ * @param {number} [silenceMs]
  * @returns {Promise<Session>}
  */
-export async function askSession(signal) {
+export async function askSession(silenceMs = 20_000) {
+  const { signal } = asking;
   try {
-    if (kept(SIGNED_OUT)) await call(SESSION, { method: "DELETE", person: kept(SIGNED_OUT), signal });
-    const session = await call(SESSION, { signal });
+    if (kept(SIGNED_OUT)) await call(SESSION, { method: "DELETE", person: kept(SIGNED_OUT), signal, silenceMs });
+    const session = await call(SESSION, { signal, silenceMs });
     if (!session?.role) throw Problem.intercepted();
     if (personOf(kept(SIGNED_OUT)) === personOf(session)) throw new Problem(401, "You have signed out.");
     signedIn(session);
@@ -87,9 +98,9 @@ export async function askSession(signal) {
  * @param {number} [patienceMs] After this time, or in a dead spot, take the person who was signed in last.
  */
 export async function openSession(patienceMs) {
-  const signal = patienceMs && kept(SESSION) ? AbortSignal.timeout(patienceMs) : undefined;
+  const silenceMs = kept(SESSION) ? patienceMs : undefined;
   /** @type {Session} */
-  const session = await askSession(signal).catch((problem) => (signal && problem.isTemporary && kept(SESSION)) || Promise.reject(problem));
+  const session = await askSession(silenceMs).catch((problem) => (silenceMs && problem.isTemporary && kept(SESSION)) || Promise.reject(problem));
   person = personOf(session);
   actFor(session, refused);
   addEventListener("storage", ({ key }) => (key === SESSION || key === SIGNED_OUT) && follow());

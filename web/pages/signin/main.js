@@ -29,11 +29,8 @@ const texts = translated(
 );
 
 const secret = location.hash.slice(1);
-const asking = new AbortController();
 
 async function signIn() {
-  // A late answer about the earlier session would bring its cookie back.
-  asking.abort();
   await signedIn(await call("/v1/session", { method: "POST", json: { secret } }));
   keep("inviter", inviterOf(secret));
   location.replace("/");
@@ -43,7 +40,7 @@ function SignIn() {
   const [{ isBusy, problem }, setState] = useState(/** @type {{isBusy?: boolean, problem?: Problem}} */ ({}));
   const canSignIn = secret !== "" && (problem?.isTemporary ?? true);
   // Reps keep the link, and open it again the next day. If this browser is still signed in, that should work.
-  const { value: session } = useLoad(() => askSession(canSignIn ? asking.signal : undefined), [canSignIn]);
+  const { value: session } = useLoad(askSession, [canSignIn]);
   const tapped = () => {
     setState({ isBusy: true });
     signIn().catch((error) => setState({ problem: Problem.from(error) }));
