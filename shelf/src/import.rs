@@ -53,6 +53,7 @@ mod vocabulary;
 mod words;
 mod workbook;
 
+pub(crate) use cells::is_placeholder;
 pub use checks::{Warning, check};
 pub use date::DateOrder;
 pub use draft::Draft;

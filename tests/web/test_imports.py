@@ -4,6 +4,7 @@ import io
 import socket
 import zipfile
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -90,20 +91,21 @@ def test_small_files_that_swell_are_refused(
     assert ok(api.post(PREVIEW, files=files(products=PRODUCTS)))["has_changes"]
 
 
-def test_one_tenants_slow_imports_leave_room_for_another(cluster: Cluster, environment: str) -> None:
+def test_slow_imports_of_two_tenants_leave_room_for_a_third(cluster: Cluster) -> None:
     server, table = cluster.servers[0], files(products=PRODUCTS)
-    own, other = (cluster.client("operator", one, server) for one in (environment, cluster.new_environment()))
-    head = (
-        f"POST {PREVIEW} HTTP/1.1\r\nHost: {server.web}\r\nAuthorization: {own.headers['authorization']}\r\n"
-        "Content-Type: multipart/form-data; boundary=a\r\nContent-Length: 99\r\nExpect: 100-continue\r\n\r\n"
-    )
-    address = server.ports[3].getsockname()
-    with socket.create_connection(address, 30) as first, socket.create_connection(address, 30) as second:
-        for slow in (first, second):
-            slow.sendall(head.encode())
-            assert b"100 Continue" in slow.recv(99)
-        assert own.post(PREVIEW, files=table).status_code == 503
-        ok(other.post(PREVIEW, files=table))
+    own, second, third = (cluster.client("operator", cluster.new_environment(), server) for _ in range(3))
+    with ExitStack() as held:
+        for api in (own, second):
+            head = (
+                f"POST {PREVIEW} HTTP/1.1\r\nHost: {server.web}\r\nAuthorization: {api.headers['authorization']}\r\n"
+                "Content-Type: multipart/form-data; boundary=a\r\nContent-Length: 99\r\nExpect: 100-continue\r\n\r\n"
+            )
+            for _ in range(2):
+                slow = held.enter_context(socket.create_connection(server.ports[3].getsockname(), 30))
+                slow.sendall(head.encode())
+                assert b"100 Continue" in slow.recv(99)
+            assert api.post(PREVIEW, files=table).status_code == 503
+        ok(third.post(PREVIEW, files=table))
     until("those who left have no turn", lambda: own.post(PREVIEW, files=table).is_success)
 
 
@@ -115,6 +117,15 @@ def test_numbers_count_in_any_notation_and_placeholders_do_not(cluster: Cluster,
     prices = api.get("/v1/catalogues/1/files/prices.csv").text
     assert "1001,1.19," in prices
     assert "1002,2.50," in prices
+
+
+def test_an_export_keeps_a_number_that_looks_like_a_placeholder(cluster: Cluster) -> None:
+    tables = {"products": "sku,name\n'NONE,Rye\n", "stores": "store,name\n'NA,Napoli\n"}
+    for _ in range(2):
+        api = cluster.client("operator", cluster.new_environment())
+        ok(api.post("/v1/imports?after=0", files=files(**tables)))
+        assert [one["store"] for one in ok(api.get("/v1/stores"))["stores"]] == ["NA"]
+        tables = {name: api.get(f"/v1/catalogues/1/files/{name}.csv").text for name in tables}
 
 
 def test_a_preview_names_the_changed_fields(cluster: Cluster, environment: str, desktop: Page, tmp_path: Path) -> None:

@@ -1,7 +1,7 @@
 //! Writes a catalogue as CSV files from which an import makes the same catalogue. Start with [`files`].
 
 use crate::catalogue::{Catalogue, Period, Scope};
-use crate::import::{Field, File, SCOPE_FIELDS};
+use crate::import::{Field, File, SCOPE_FIELDS, is_placeholder};
 
 /// One file for each list. Pictures are in none of them; an import keeps those that products have.
 pub fn files(catalogue: &Catalogue) -> Vec<File> {
@@ -165,11 +165,11 @@ fn rule(scope: &Scope, own: impl IntoIterator<Item = String>, period: Period) ->
 }
 
 fn file(name: &str, header: &[Field], rows: impl Iterator<Item = Vec<String>>) -> File {
-    let header = header.iter().map(|field| field.name().to_owned()).collect();
+    let names = header.iter().map(|field| field.name().to_owned()).collect();
     let mut bytes = Vec::new();
     let mut writer = csv::Writer::from_writer(rebound_memory::Checked(&mut bytes));
-    for row in [header].into_iter().chain(rows) {
-        let written = writer.write_record(row.into_iter().map(as_text));
+    for row in [names].into_iter().chain(rows) {
+        let written = writer.write_record(row.into_iter().zip(header).map(as_text));
         written.expect("each row has the header's columns, and writing to memory does not fail");
     }
     drop(writer);
@@ -183,10 +183,11 @@ fn file(name: &str, header: &[Field], rows: impl Iterator<Item = Vec<String>>) -
     }
 }
 
-/// Puts an apostrophe before what a spreadsheet would run as a formula, or an import would take for quoting. The import
-/// removes it.
-fn as_text(cell: String) -> String {
-    if cell.starts_with(['=', '+', '-', '@', '\'', '"']) {
+/// Puts an apostrophe before what a spreadsheet would run as a formula, or an import would take for quoting or for a
+/// missing number. The import removes it.
+fn as_text((cell, field): (String, &Field)) -> String {
+    let seems_missing = matches!(field, Field::Sku | Field::Store) && is_placeholder(&cell);
+    if seems_missing || cell.starts_with(['=', '+', '-', '@', '\'', '"']) {
         format!("'{cell}")
     } else {
         cell

@@ -39,9 +39,9 @@ const IMPORT_BYTES_MAX: usize = 128 << 20;
 const PICTURE_BYTES_MAX: usize = 32 << 20;
 /// Maximum number of files in an import that are no pictures.
 const LISTS_MAX: usize = 1_000;
-/// How many imports a server receives and works on at once, and how many of one environment.
-const IMPORTS_AT_ONCE: usize = 4;
-const OF_ENVIRONMENT_AT_ONCE: usize = 2;
+/// An environment's first import gets a turn while the server has fewer imports than the first number, and its second
+/// one likewise by the second number. So busy environments leave most turns to others.
+const IMPORTS_AT_ONCE: [usize; 2] = [16, 4];
 /// Maximum length of a file's name with its folders, in bytes. Each remark on the file repeats it.
 const NAME_BYTES_MAX: usize = 1_024;
 /// How many errors a refusal names.
@@ -84,7 +84,7 @@ impl Room {
             .filter_map(Weak::upgrade)
             .filter(|other| *other == turn)
             .count();
-        if own >= OF_ENVIRONMENT_AT_ONCE || turns.len() >= IMPORTS_AT_ONCE {
+        if IMPORTS_AT_ONCE.get(own).is_none_or(|max| turns.len() >= *max) {
             return Err(Problem::unavailable("this server is busy with other imports"));
         }
         turns.push(Arc::downgrade(&turn));
