@@ -12,10 +12,10 @@ tests="$(cd "$1" && CARGO_BUILD_BUILD_DIR="$2" CARGO_TARGET_DIR="$2/planted" \
   sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -1)"
 # passes BUG SEED
 passes() { REBOUND_PLANT="$1" FIRST="$2" SEEDS=1 "$tests" visits_come_through 2>&1; }
-"$tests" refusals:: >/dev/null || { echo "  the tests fail even without a bug"; exit 1; }
+"$tests" refusals:: stories:: >/dev/null || { echo "  the tests fail even without a bug"; exit 1; }
 for bug in $bugs; do
-  if ! REBOUND_PLANT="$bug" "$tests" refusals:: >/dev/null 2>&1; then
-    echo "  found: $bug, by a single refusal"
+  if ! REBOUND_PLANT="$bug" "$tests" refusals:: stories:: >/dev/null 2>&1; then
+    echo "  found: $bug, by a story or a single refusal"
     continue
   fi
   for seed in $(seq "${SEEDS:-200}"); do

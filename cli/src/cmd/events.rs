@@ -59,12 +59,21 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
 /// The decisions up to `until` (0: now), the newest first. Reads older pages until `is_enough` says so, or none is left.
 pub async fn decisions(
     client: &Client,
+    until: u64,
+    is_enough: impl Fn(&[Decision]) -> bool,
+) -> Result<Vec<Decision>, Failure> {
+    let read = async |until| Ok(client.decisions(until).await?.decisions);
+    join_pages(read, until, is_enough).await
+}
+
+async fn join_pages(
+    read: impl AsyncFn(u64) -> Result<Vec<Decision>, Failure>,
     mut until: u64,
     is_enough: impl Fn(&[Decision]) -> bool,
 ) -> Result<Vec<Decision>, Failure> {
     let mut all: Vec<Decision> = Vec::new();
     loop {
-        let page = client.decisions(until).await?.decisions;
+        let page = read(until).await?;
         let cut = page.get(DECISIONS_SHOWN - 1).map(|last| last.at_us);
         all.extend(page);
         match cut.filter(|at| *at > 1 && !is_enough(&all)) {
@@ -117,4 +126,27 @@ pub async fn at(ctx: &mut Context, stale: Stale, at: &str) -> Result<Exit, Failu
             .note("No decisions from that time: they are kept for a week.");
     }
     Ok(Exit::Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn pages_that_end_within_one_time_give_each_decision_once() {
+        let stored = Vec::from_iter((0..3 * DECISIONS_SHOWN as u64).rev().map(|launch| Decision {
+            launch,
+            at_us: 10 + launch / 7,
+            ..Decision::default()
+        }));
+        let read = async |until| {
+            let page = stored.iter().filter(|one| until == 0 || one.at_us <= until);
+            Ok(page.take(DECISIONS_SHOWN).cloned().collect())
+        };
+        assert_eq!(join_pages(&read, 0, |_| false).await.unwrap(), stored);
+        assert_eq!(
+            join_pages(&read, 0, |_| true).await.unwrap(),
+            stored[..DECISIONS_SHOWN]
+        );
+    }
 }

@@ -5,7 +5,7 @@ use rebound_core::command::Finish;
 use rebound_core::limits::{ANSWERS_QUIET, REPORTS_AT_ONCE};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;
-use rebound_service::backend::{Digest, Name};
+use rebound_service::backend::{Digest, Name, UPLOADS_FOLDER};
 use rebound_service::{ApiError, ErrorCode};
 use rebound_shelf::report::Report;
 use rebound_shelf_service::insight::Insight;
@@ -313,6 +313,28 @@ fn bad_reads_do_not_destroy_the_only_copy() {
             assert_eq!(App::vitals(cluster).await.lost, 0);
         },
     );
+}
+
+#[test]
+fn the_backups_keep_a_lost_photo_for_as_long_as_they_cannot_give_it_back() {
+    let setup = Setup {
+        has_backups: true,
+        ..Setup::ONE
+    };
+    story(setup, async |cluster, app| {
+        app.monday(1).await;
+        wait(MINUTE).await;
+        let is_photo = |path: &String| path.contains(UPLOADS_FOLDER);
+        let copy = cluster.backups.readable().into_keys().find(is_photo);
+        *cluster.backups.withheld.lock().unwrap() = copy;
+        cluster.holders()[0].objects().retain(|path, _| !is_photo(path));
+        pass(5 * DAY).await;
+        assert_eq!(app.photo("monday", "0").await, None);
+
+        *cluster.backups.withheld.lock().unwrap() = None;
+        pass(2 * HOUR).await;
+        assert_eq!(app.photo("monday", "0").await, Some(blank()));
+    });
 }
 
 #[test]
