@@ -16,6 +16,7 @@ from urllib.parse import quote
 
 import httpx
 import pytest
+from conftest import clusters
 from harness import ENVIRON, Cluster, Server, until
 from seaweedfs import SeaweedFS
 
@@ -73,19 +74,16 @@ def stored(server: Server, environment: str) -> list[str]:
     return sorted(path.name for path in server.data.glob(f"files/~uploads/*/{environment}/*"))
 
 
-ABANDONED: dict[Server, int] = {}
-
-
-@pytest.fixture(scope="module", autouse=True)
-def count_abandoned(cluster: Cluster) -> None:
-    """Other tests leave small resumable uploads unfinished, which the shared cluster keeps in memory for an hour."""
-    ABANDONED.update({server: arriving(server) for server in cluster.servers})
+@pytest.fixture(scope="module")
+def cluster(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """These tests count arriving uploads. The shared cluster keeps the unfinished ones of other tests for an hour."""
+    with clusters(pytestconfig, tmp_path_factory) as start:
+        yield start()
 
 
 def arriving(server: Server) -> int:
     """Uploads may wait in memory, and other servers' copies count only as files."""
-    uploads = int(server.metric("rebound_uploads_arriving")) - ABANDONED.get(server, 0)
-    return max(uploads, len(list(server.data.glob("files/.incoming/*"))))
+    return max(int(server.metric("rebound_uploads_arriving")), len(list(server.data.glob("files/.incoming/*"))))
 
 
 def usage(cluster: Cluster, environment: str, *change: object) -> Json:
@@ -299,12 +297,11 @@ def test_a_full_store_refuses_uploads_until_photos_are_deleted(new_cluster: Call
     visit.put("02", png(900))
 
 
-def test_a_bad_photo_is_sent_back_while_the_visit_is_open(
-    shelf_cluster: Cluster, environment: str, tmp_path: Path
-) -> None:
-    shelf_cluster.run("photos", "render", "--out", tmp_path / "shelves", "--count", 1, "--seed", 7)
+def test_a_bad_photo_is_sent_back_while_the_visit_is_open(cluster: Cluster, environment: str, tmp_path: Path) -> None:
+    cluster.add_worker("shelf")
+    cluster.run("photos", "render", "--out", tmp_path / "shelves", "--count", 1, "--seed", 7)
     good = next((tmp_path / "shelves").rglob("*.jpg")).read_bytes()
-    visit = Visit(shelf_cluster.client("rep", use(shelf_cluster, "shelf", environment)))
+    visit = Visit(cluster.client("rep", use(cluster, "shelf", environment)))
     visit.put("01", png(640, bytes))
     visit.put("02", good[: len(good) // 2])
     dark, half = visit.read("01"), visit.read("02")
@@ -317,7 +314,7 @@ def test_a_bad_photo_is_sent_back_while_the_visit_is_open(
     assert [photo["state"] for photo in visit.photos().values()] == ["replaced", "deleted", "good"]
     report = visit.report()
     assert ([photo["id"] for photo in report["shelves"]], report["retakes"]) == (["03"], [])
-    shelf_cluster.run("--in-environment", environment, "report", visit.name, "--page", tmp_path / "page.html")
+    cluster.run("--in-environment", environment, "report", visit.name, "--page", tmp_path / "page.html")
     assert "data:image/jpeg;base64," in (tmp_path / "page.html").read_text()
 
 

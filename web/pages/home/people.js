@@ -3,6 +3,7 @@
 import { Problem, call, path } from "../common/api.js";
 import { count } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
+import { searchFor } from "../common/search.js";
 import { Confirm, Dialog, Loading, ProblemNotice, QrLink, useLoad } from "../common/ui.js";
 import { ROLES, RoleField, Terms, allPeople, endOf, makeLink, unusedLinks } from "./links.js";
 import { InviteList } from "./list.js";
@@ -12,9 +13,6 @@ import { InviteList } from "./list.js";
 
 /** How many more people are shown at a time. */
 const STEP = 50;
-
-/** @param {string} text */
-const loose = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
 
 /** @param {{session: Session}} props */
 export function People({ session }) {
@@ -52,8 +50,8 @@ export function People({ session }) {
       </span>`}
     </li>`;
   };
-  const words = loose(search).split(/\s+/);
-  const found = (people ?? []).filter((one) => !one.revoked && words.every((word) => loose(`${one.name} ${one.role}`).includes(word)));
+  const hasWords = searchFor(search);
+  const found = (people ?? []).filter((one) => !one.revoked && hasWords(one.name, one.role));
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setSearch(event.currentTarget.value);
   if (hasList) return html`<${InviteList} onClose=${closeList} />`;

@@ -3,6 +3,7 @@
 import { call, callAll, path, query } from "../common/api.js";
 import { now } from "../common/clock.js";
 import { html, useState } from "../common/preact.js";
+import { folded, searchFor } from "../common/search.js";
 import { access, person } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
 import { Dialog, Icon, Loading, useLoad, useSettled } from "../common/ui.js";
@@ -40,11 +41,6 @@ export function useStores(rep, version) {
   return { hers: hers.value ?? [], catalogue: fetched.value ?? copy.value ?? [] };
 }
 
-/** @param {string} text Returned without case and accents. */
-function folded(text) {
-  return text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
-}
-
 /** @returns {Store[]} The stores that she has visited, the latest first. */
 function recent() {
   return kept(`stores ${person}`) ?? [];
@@ -80,12 +76,9 @@ export function StorePicker({ hers, catalogue }) {
   const search = useSettled(typed.trim());
   const { value: answer, problem } = useLoad(async () => ({ search, ...(await call(`/v1/stores${query({ search, limit: SHOWN_MAX })}`)) }), [search]);
   const value = answer?.search === search ? answer : undefined;
-  const words = folded(search).split(/\s+/);
+  const hasWords = searchFor(search);
   /** @param {Store} store */
-  const matches = ({ store, name, chain, address, city }) => {
-    const text = folded([store, name, chain, address, city].join(" "));
-    return words.every((word) => text.includes(word));
-  };
+  const matches = ({ store, name, chain, address, city }) => hasWords(store, name, chain, address, city);
   const own = hers.filter(matches);
   // A whole number finds its store, however many others contain it.
   const exact = catalogue.filter(({ store }) => folded(store) === folded(search));

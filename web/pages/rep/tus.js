@@ -33,18 +33,12 @@ export async function sendPhoto(url, photo, upload, onProgress) {
 /** @type {(url: string, photo: Blob) => Promise<string | undefined>} `undefined`: the server may be too old for tus. */
 async function begin(url, photo) {
   const headers = { ...TUS, "Upload-Length": String(photo.size) };
-  return request(url.replace(/\?|$/, "/uploads$&"), { method: "POST", headers }).then(
-    (response) => header(response, "Location"),
-    (problem) => ([404, 501].includes(problem.status) ? undefined : Promise.reject(problem)),
-  );
+  return request(url.replace(/\?|$/, "/uploads$&"), { method: "POST", headers }).then((response) => header(response, "Location"), ignoreUnknown);
 }
 
 /** @type {(upload: string) => Promise<number | undefined>} `undefined`: the server does not know the upload. */
 async function offsetOf(upload) {
-  return request(upload, { method: "HEAD", headers: TUS }).then(
-    (response) => Number(header(response, "Upload-Offset")),
-    (problem) => ([404, 501].includes(problem.status) ? undefined : Promise.reject(problem)),
-  );
+  return request(upload, { method: "HEAD", headers: TUS }).then((response) => Number(header(response, "Upload-Offset")), ignoreUnknown);
 }
 
 /** @type {(upload: string, offset: number, part: Blob) => Promise<number>} */
@@ -69,4 +63,10 @@ function header({ headers }, name) {
   const value = headers.has("Tus-Resumable") && headers.get(name);
   if (!value) throw Problem.intercepted();
   return value;
+}
+
+/** @param {Problem} problem */
+function ignoreUnknown(problem) {
+  if (problem.status !== 404 && problem.status !== 501) throw problem;
+  return undefined;
 }

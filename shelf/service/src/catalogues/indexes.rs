@@ -1,32 +1,29 @@
 //! A cache of the indexes with which products are matched against catalogues. Start with [`Indexes::get`].
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use rebound_core::reply::RequestError;
 use rebound_memory::{Cache, Lease};
 use rebound_service::backend::NodeError;
 use rebound_shelf::read::Index;
+use rebound_turns::Locks;
 
 /// Maximum number of catalogues that are kept in memory, if its budget has room for them.
 const INDEXES_MAX: usize = 16;
-
-/// Held while an index is built.
-type Turn = Arc<tokio::sync::Mutex<()>>;
 
 /// The cached indexes. Clones share them.
 #[derive(Clone)]
 pub struct Indexes {
     cache: Cache<Index>,
-    /// One for each environment.
-    turns: Arc<Mutex<BTreeMap<String, Turn>>>,
+    /// Held while an index is built.
+    building: Locks,
 }
 
 impl Default for Indexes {
     fn default() -> Indexes {
         Indexes {
             cache: Cache::new(INDEXES_MAX),
-            turns: Arc::default(),
+            building: Locks::default(),
         }
     }
 }
@@ -46,9 +43,9 @@ impl Indexes {
         if let Some(index) = self.cache.get(environment, revision) {
             return Ok(index);
         }
-        let (cache, turn, environment) = (self.cache.clone(), self.turn(environment), environment.to_owned());
+        let (Indexes { cache, building }, environment) = (self.clone(), environment.to_owned());
         let prepared = tokio::spawn(async move {
-            let _turn = turn.lock_owned().await;
+            let _building = building.lock(&environment).await;
             if let Some(index) = cache.get(&environment, revision) {
                 return Ok(index);
             }
@@ -56,12 +53,6 @@ impl Indexes {
             built.map(|(index, lease)| cache.insert(lease, revision, index))
         });
         prepared.await.map_err(|_| RequestError::Unknown)?
-    }
-
-    fn turn(&self, environment: &str) -> Turn {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        turns.entry(environment.to_owned()).or_default().clone()
     }
 }
 
