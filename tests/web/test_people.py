@@ -110,3 +110,5 @@ def test_the_command_invites_a_list(cluster: Cluster, environment: str, tmp_path
     assert [line[:4] for line in done.stderr.decode().splitlines()] == ["-:3:", "-:4:", "-:5:", "2 of"], done.stderr
     assert done.returncode == 2
     check_links(cluster, done.stdout.decode())
+    again = subprocess.run(command, input="Süd 1", capture_output=True, text=True, env=environ, timeout=60)
+    assert "-:1: `Süd 1` exists already" in again.stderr

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rebound_text::error::FileError;
 use rebound_text::{Row, Table, loose_name, plain_name};
 
+use super::cells::is_blank;
 use super::file::{Sheet, sheets};
 use super::{File, noise};
 
@@ -16,12 +17,14 @@ const ROWS_MAX: usize = 1_000;
 const ROLES: [&str; 4] = ["rep", "reader", "submitter", "operator"];
 
 /// The headers of each column as loose names, the best first.
-const LOGIN: &str = "username user login benutzername benutzer";
-const NAME: &str = "fullname displayname name repname salesrep person employeename employee mitarbeiter rep";
-const FIRST: &str = "firstname givenname vorname";
-const LAST: &str = "lastname surname familyname nachname name";
-const EMAIL: &str = "email emailaddress mail emailadresse";
-const ROLE: &str = "role rolle";
+const LOGIN: &str = "username user login benutzername benutzer utilisateur usuario";
+const NAME: &str = "fullname displayname repname salesrep employeename name names nom nombre person people employee \
+     mitarbeiter rep reps";
+/// Beside a surname, `name` is the first name, and the other way round.
+const FIRST: &str = "firstname givenname forename vorname prenom nombre name";
+const LAST: &str = "lastname surname familyname nachname familienname apellidos apellido nom name";
+const EMAIL: &str = "email emailaddress mail emailadresse courriel correo";
+const ROLE: &str = "role rolle rol";
 
 /// A row that can get a link.
 #[derive(Debug)]
@@ -108,7 +111,7 @@ fn fault(one: &Invitee, known: Option<&Known>, earlier: Option<u64>) -> Option<(
     let formula = [name, email]
         .into_iter()
         .find(|text| text.starts_with(['=', '+', '-', '@', '#']));
-    Some(if !name.contains(char::is_alphanumeric) {
+    Some(if !name.contains(char::is_alphanumeric) || is_blank(name) {
         ("has no name".to_owned(), "add one")
     } else if let Some(text) = formula {
         (
@@ -164,12 +167,8 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
         let cells = cells.map(|(line, cells)| without_header(&sheet.name, *line, cells));
         return typed.chain(cells).flatten().take(ROWS_MAX + 1).collect();
     };
-    let [login, name, first, last, email, role] =
-        [LOGIN, NAME, FIRST, LAST, EMAIL, ROLE].map(|headers| column(&table.first, headers));
-    let parts = match (login, first.and(last)) {
-        (None, Some(_)) => [first, last],
-        _ => [login.or(name), None],
-    };
+    let parts = name_columns(&table.first);
+    let [email, role] = [EMAIL, ROLE].map(|headers| column(&table.first, headers));
     // Exports repeat their header on each page.
     let head = table.first.clone();
     let is_head = |row: &Row<'_>| row.cells().eq(head.cells());
@@ -182,6 +181,8 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
             ));
         }
         let cell = |at: Option<usize>| at.map_or("", |at| row.get(at));
+        // Address books have many names for this column.
+        let email = email.or_else(|| row.cells().position(|cell| cell.contains('@')));
         Ok(invitee(
             row.line,
             &parts.map(cell).join(" "),
@@ -194,6 +195,17 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
         .take(ROWS_MAX + 1)
         .map(|row| row.and_then(person))
         .collect()
+}
+
+/// The columns that together name a person.
+fn name_columns(head: &Row<'_>) -> [Option<usize>; 2] {
+    let [login, name, first, last] = [LOGIN, NAME, FIRST, LAST].map(|headers| column(head, headers));
+    // In a list of stores, `name` is the store's.
+    let login = login.or(column(head, "store").and(column(head, "rep")));
+    match (login, first.zip(last)) {
+        (None, Some((one, other))) if one != other => [first, last],
+        _ => [login.or(name).or(first).or(last), None],
+    }
 }
 
 fn column(row: &Row<'_>, headers: &str) -> Option<usize> {
@@ -211,7 +223,7 @@ fn is_header(row: &Row<'_>) -> bool {
     let names = |headers| column(row, headers).is_some_and(|at| !is_role(at) || has(ROLE));
     is_split(row)
         && row.cells().all(|cell| !cell.contains('@'))
-        && (names(LOGIN) || names(NAME) || has(EMAIL) || (has(FIRST) && has(LAST)))
+        && (names(LOGIN) || names(NAME) || has(EMAIL) || has(FIRST) || has(LAST))
 }
 
 /// False if the row was read with the wrong separator.
@@ -230,8 +242,11 @@ fn split(line: &str) -> Vec<String> {
 /// Tells a name, a role and an address apart by their looks. `None`: the row is empty.
 fn without_header(file: &str, line: u64, cells: &[String]) -> Option<Result<Invitee, FileError>> {
     let (mut name, mut role, mut email) = ("", "", "");
-    // Mail programs write `NAME <ADDRESS>`.
-    let parts = cells.iter().flat_map(|cell| cell.split(['<', '>']));
+    // Mail programs write `NAME <ADDRESS>`, and people `NAME ADDRESS` or `NAME (ADDRESS)`.
+    let parts = cells
+        .iter()
+        .flat_map(|cell| cell.split(['<', '>']))
+        .flat_map(around_address);
     for part in parts.map(str::trim).filter(|part| !part.is_empty()) {
         let field = if part.contains('@') {
             &mut email
@@ -249,6 +264,15 @@ fn without_header(file: &str, line: u64, cells: &[String]) -> Option<Result<Invi
         *field = part;
     }
     ([name, role, email] != [""; 3]).then(|| Ok(invitee(line, name, role, email)))
+}
+
+/// What stands before a text's first email address, that address, and the rest.
+fn around_address(text: &str) -> [&str; 3] {
+    let address = text.split_whitespace().find(|word| word.contains('@'));
+    match address.and_then(|address| Some((address, text.split_once(address)?))) {
+        Some((address, (before, after))) => [before, address.trim_matches(['(', ')']), after],
+        None => [text, "", ""],
+    }
 }
 
 #[cfg(test)]
@@ -286,6 +310,11 @@ mod tests {
             "Su\u{308}d\u{a0}1 <s@example.com>\r\nNord 2\t\treader\r\n\t\t\r\n",
             "\u{feff}sep=;\nOur team\n\nArea;E-Mail;Name;Role;\nA;s@example.com;\"Süd 1\";;\nB;;Nord 2;reader;\n",
             "Name\tVorname\tRolle\tMail\n1\tSüd\trep\ts@example.com\nName\tVorname\tRolle\tMail\n2\tNord\treader\t\n",
+            "Name,Surname,Work email,Role\nSüd,1,s@example.com,\nNord,2,,reader\n",
+            "Nom;Prénom;Courriel;Rôle\n1;Süd;s@example.com;\n2;Nord;;reader\n",
+            "store,name,rep,mail,role\n7,Quay,Süd 1,s@example.com,\n8,Ring,Nord 2,,reader\n",
+            "Süd 1 (s@example.com)\nNord 2,reader",
+            "s@example.com Süd 1\nNord 2,reader",
             "Rep,Role,Email\nSüd 1,rep,s@example.com\nNord 2,reader\n",
         ] {
             assert_eq!(list(text.as_bytes()), wanted, "{text:?}");
@@ -314,6 +343,7 @@ mod tests {
             list(b"name,role\na,admin"),
             ["2: a list cannot give the role `admin`"]
         );
+        assert_eq!(list(b"First name\nNULL\na"), ["2: has no name", "a/rep//true"]);
         assert_eq!(list(b"name\n\n"), ["0: names nobody"]);
         assert_eq!(list(&b"a\n".repeat(ROWS_MAX + 1)), ["0: has more than 1000 rows"]);
     }

@@ -68,6 +68,12 @@ pub(super) async fn invite(
                 continue;
             }
         };
+        if !one.is_new {
+            let (place, name) = (format!("{}:{}", file.name, one.line), &one.name);
+            ctx.out.note(&clean(&format!(
+                "{place}: `{name}` exists already, so the link opens that person's account"
+            )));
+        }
         let request = v1::CreateLinkRequest {
             name: one.name,
             role: if one.is_new { one.role } else { String::new() },
