@@ -19,7 +19,7 @@ pub enum Marks {
 }
 
 /// Writes full-width digits, letters and signs, and the digits of Arabic, Persian, Hindi, Bengali and Thai, in ASCII.
-/// Unlike Unicode's NFKC, it makes no digits of `²` or `½`.
+/// Unlike Unicode's NFKC, it makes no digits of `²` or `½`. It drops the invisible marks of a text's direction.
 pub fn narrow(text: &str) -> Cow<'_, str> {
     if text.is_ascii() {
         return Cow::Borrowed(text);
@@ -30,9 +30,13 @@ pub fn narrow(text: &str) -> Cow<'_, str> {
         code @ (0x966..=0x96f | 0x9e6..=0x9ef) => char::from(b'0' + (code % 16 - 6) as u8),
         // The Arabic decimal mark.
         0x66b => '.',
+        // The comma of Chinese and Japanese lists.
+        0x3001 => ',',
         _ => c,
     };
-    Cow::Owned(text.chars().map(ascii).collect())
+    let is_shown =
+        |c: &char| !matches!(u32::from(*c), 0x61c | 0x200e | 0x200f | 0x202a..=0x202e | 0x2066..=0x2069);
+    Cow::Owned(text.chars().filter(is_shown).map(ascii).collect())
 }
 
 /// Finds out what the marks in a number mean.

@@ -64,6 +64,8 @@ pub enum Added {
     /// A product with a placeholder for its SKU, which its barcode replaces.
     ByBarcode,
     ForAllStores,
+    /// Likewise, but the row has a placeholder for its store. So it may lack one by mistake.
+    StoreMissing,
     /// See [`Scopes::Combined`].
     Combined,
     /// It was left out, because its price is an offer such as `2 for 5`.
@@ -87,7 +89,7 @@ impl Lists {
         match kind {
             Kind::Products => {
                 origin.push(&mut self.products, product(cells)?);
-                if cells.has_placeholder_sku() {
+                if cells.has_placeholder(Field::Sku) {
                     return Ok(Added::ByBarcode);
                 }
             }

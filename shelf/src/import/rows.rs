@@ -192,7 +192,10 @@ impl Rows<'_> {
     }
 
     fn add(&mut self, cells: &Cells<'_>) -> Result<Added, FileError> {
-        let added = self.lists.add(cells)?;
+        let added = match self.lists.add(cells)? {
+            Added::ForAllStores if cells.has_placeholder(Field::Store) => Added::StoreMissing,
+            added => added,
+        };
         for picture in pictures::in_row(cells) {
             rebound_memory::checkpoint();
             self.import.pictures.push(Named {
@@ -234,6 +237,9 @@ impl Tally {
                 Outcome::Added(Added::ForAllStores) if columns.has(&SCOPE_FIELDS) => {
                     notes.remark(format!("Rules that name no store are for all stores: {lines}."));
                 }
+                Outcome::Added(Added::StoreMissing) => notes.doubt(format!(
+                    "Rules with `n/a` or the like for a store are for all stores: {lines}."
+                )),
                 Outcome::Added(Added::Combined) => notes.remark(format!(
                     "Rules that name both a chain and a group, or the like, became one rule for each store that is in \
                      both today: {lines}."

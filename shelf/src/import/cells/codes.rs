@@ -14,9 +14,10 @@ const CODE_MAX: usize = 50;
 const DIGITS_MAX: usize = 15;
 /// How a long number ends once a spreadsheet has rounded it.
 const ROUNDED_END: &str = "000000";
-/// What people and programs write in place of a number, besides [`NOTHING`]. A brand may have such a name.
-const NO_CODE: &str = "na n.a. n.a n/d n.d. k.a. n.v. <na> nan inf -inf infinity none (none) nil (null) <null> \\n undefined \
-     unknown missing tba tbc tbd #nv";
+/// What people and programs write in place of a number, besides [`NOTHING`]: without spaces, brackets and a last point.
+/// A brand may have such a name.
+const NO_CODE: &str = "na n.a n/d n.d k.a n.v nan inf -inf infinity none nil \\n undefined unknown missing empty blank \
+     notavailable notapplicable tba tbc tbd t.b.a t.b.c t.b.d #nv unbekannt keine fehlt inconnu vide desconocido enblanco";
 
 impl Cells<'_> {
     /// Reads an identifier, such as a product or store number. It may have letters and leading zeros.
@@ -118,9 +119,9 @@ impl Cells<'_> {
         }
     }
 
-    /// True if the row has something like `n/a` in place of a SKU.
-    pub fn has_placeholder_sku(&self) -> bool {
-        self.lacks_number(Field::Sku, self.raw(Field::Sku))
+    /// True if the row has something like `n/a` in place of this number.
+    pub fn has_placeholder(&self, field: Field) -> bool {
+        self.lacks_number(field, self.raw(field))
     }
 
     /// True for a placeholder, unless it is in use or has an apostrophe before it: `NA` may be the store in Naples.
@@ -140,13 +141,18 @@ impl Cells<'_> {
 
 /// True for a text that says that there is no number: `n/a`, `NaN`, `???`, or a spreadsheet's error in any language.
 pub fn is_placeholder(text: &str) -> bool {
+    // LibreOffice numbers its errors.
     if text.is_empty() || text.contains(|c: char| ('1'..='9').contains(&c)) {
-        return false;
+        return text.strip_prefix("Err:").is_some_and(is_digits);
     }
-    let text = narrow(text).to_lowercase();
-    text.chars().all(|c| "-–—−_.?#/".contains(c))
+    let text = narrow(text).to_lowercase().replace(char::is_whitespace, "");
+    let bare = text.trim_matches(['(', ')', '[', ']', '<', '>', '.']);
+    bare.chars().all(|c| "-–—−_.…?#/".contains(c))
         || text.starts_with('#') && text.contains(['/', '!', '?'])
-        || NO_CODE.split(' ').chain(NOTHING).any(|word| word == text)
+        || NO_CODE
+            .split(' ')
+            .chain(NOTHING)
+            .any(|word| word == bare || word == text)
 }
 
 /// The digits of a number such as `1.001E+03`, if it shows them all.

@@ -17,6 +17,11 @@ fn a_number_is_the_same_in_any_notation() {
             "１１;１．１９;５％;２０２６－０３－２１",
         ),
         ("store;sku;min_facings", "007;11;2", "００７;11;２"),
+        (
+            "store;sku;price",
+            "007, 008;11;1.19",
+            "００７、００８;11;\u{200f}1.19\u{200e}",
+        ),
         ("sku;007;008", "11;2;x", "11;２;ｘ"),
         (
             "category;brand;facing_share",
@@ -66,9 +71,9 @@ fn a_rounded_barcode_is_refused() {
 
 #[test]
 fn a_placeholder_is_no_number() {
-    for cell in [
-        "n/a", "N.A.", "NA", "#N/A", "#N/D", "#SPILL!", "####", "-", "—", "?", "NULL", "None", "NaN", "\\N",
-    ] {
+    let cells = "n/a|N.A.|NA|#N/A|#N/D|#SPILL!|####|-|—|?|NULL|None|NaN|\\N|k. A.|n / a|(n/a)|[NULL]|<NA>|t.b.d.|…|\
+                 not available|Err:502";
+    for cell in cells.split('|') {
         for column in ["sku", "store"] {
             let why = error(&format!("{column},name\n1,Alm\n{cell},Korn\n"));
             assert!(why.starts_with(&format!("a.csv:3: {column}: ")), "{why}");
@@ -77,6 +82,8 @@ fn a_placeholder_is_no_number() {
     let (catalogue, warnings) = import(&["sku,name,brand,gtin\nNaN,Milk,NAN,4006381333931\n"]);
     assert_eq!(catalogue.product("4006381333931").unwrap().brand, "NAN");
     assert!(warnings.concat().contains("got that of their barcode: line 2"));
+    let (_, warnings) = import(&["sku,name\n1,Milk\n", "store,sku,price\n7,1,1.99\nn/a,1,9.99\n"]);
+    assert!(warnings.concat().contains("are for all stores: line 3"));
 }
 
 #[test]
