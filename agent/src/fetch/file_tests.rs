@@ -207,10 +207,11 @@ fn an_allowed_folder_does_not_open_the_folders_of_rebound_in_it() {
 #[test]
 fn a_file_must_look_like_a_photo_under_its_real_name() {
     let host = Host::new();
-    let files: [(&str, &[u8], u32, bool); 6] = [
+    let files: [(&str, &[u8], u32, bool); 7] = [
         ("0001", JPEG, 0o600, true),
         ("scan.dcm", b"\0DICM", 0o644, true),
         ("server.toml", b"server = 1\n", 0o644, false),
+        ("server.log.1", b"started\n", 0o644, false),
         ("key.der", b"0\x02\x01", 0o600, false),
         ("plain.backup", b"RBNDBKUP\0", 0o644, false),
         ("sealed.backup", b"age-encryption.org/v1\n\0", 0o644, false),

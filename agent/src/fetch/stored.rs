@@ -58,7 +58,10 @@ pub(super) fn may_be_photo(real: &Path, meta: &Metadata, file: &File) -> io::Res
     let is_named = ImageFormat::from_extension(ending).is_some()
         || ENDINGS.iter().any(|one| ending.eq_ignore_ascii_case(one));
     let is_binary = head.iter().any(|byte| *byte < b'\t');
-    let is_public = meta.mode() & 0o004 != 0 && !OPERATORS.iter().any(|one| ending == *one);
+    // Copies get a further ending, as in `server.log.1`.
+    let name = real.file_name().unwrap_or_default().to_string_lossy();
+    let is_operators = name.split('.').skip(1).any(|part| OPERATORS.contains(&part));
+    let is_public = meta.mode() & 0o004 != 0 && !is_operators;
     // A hard link gives any file a picture's name.
     Ok(((is_named || is_public) && meta.nlink() == 1)
         || (is_binary && (is_public || image::guess_format(&head).is_ok())))
