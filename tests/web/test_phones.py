@@ -12,6 +12,7 @@ from harness import until
 from PIL import Image
 from playwright.sync_api import Error, expect
 from reps import choose, jpeg, link, open_visit, take, tiles, use_link
+from test_shared_phones import TRACES
 
 WATCH_DATABASE = """const open = IDBFactory.prototype.open;
 IDBFactory.prototype.open = function (...given) {
@@ -140,6 +141,16 @@ def test_a_server_without_tus_gets_the_whole_photo(north, network, phone):
     north.receives(visit, 400)
 
 
+def test_a_firewall_that_refuses_patch_gets_the_whole_photo(north, phone):
+    visit = north.begin_visit(phone)
+    phone.route(
+        "**/v1/uploads/*", lambda one: one.fulfill(status=405) if one.request.method == "PATCH" else one.fallback()
+    )
+    choose(phone, 400)
+    expect(phone.locator(".tiles")).to_contain_text(re.compile("Received|Read|Take again"))
+    north.receives(visit, 400)
+
+
 def test_a_portal_neither_refuses_nor_confirms_a_photo_nor_signs_her_out(north, network, phone):
     visit, statuses = north.begin_visit(phone), [403, 401, 404, 200, 302, 511]
     for count, status in enumerate(statuses, 1):
@@ -169,6 +180,29 @@ def test_her_stores_are_found_offline_and_an_unknown_one_takes_a_second_tap(nort
     phone.get_by_role("button", name="Use this number").click()
     network.heal()
     assert [visit["store"] for visit in until("the visit arrives", north.visits).values()] == ["Nowhere"]
+
+
+def test_the_phone_and_the_server_find_a_store_however_she_types_it(north, network, phone):
+    north.import_stores("store,name,city\n101,Baker's,Leeds\n202,Markt,Gießen\n303,Sklep,Łódź\n", 1)
+    north.sign_in(phone)
+    phone.get_by_role("link", name="New visit").click()
+    expect(phone.locator(".stores button")).to_have_count(3)
+    until("the stores are on the phone", lambda: "stores" in phone.evaluate(TRACES))
+    network.cut()
+    for typed, found in [
+        ("baker\u2019s", "101"),
+        ("giessen", "202"),
+        ("lodz", "303"),
+        ("0202", "202"),
+        ("bakers", "101"),
+    ]:
+        phone.get_by_role("searchbox").fill(typed)
+        expect(phone.locator(".stores button")).to_have_text([re.compile(rf"(?<!0){found}")])
+        assert [one["store"] for one in north.api.get("/v1/stores", params={"search": typed}).json()["stores"]] == [
+            found
+        ]
+    phone.get_by_role("searchbox").fill("10")
+    expect(phone.locator(".stores button")).to_contain_text(["Baker's", "not listed"])
 
 
 def test_her_list_reads_all_its_pages(north, network, phone):

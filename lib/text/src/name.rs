@@ -21,6 +21,27 @@ pub fn loose_name(name: &str) -> String {
     letters.to_lowercase().replace('ß', "ss")
 }
 
+/// A text as searches compare it: without case, accents and apostrophes. Unlike [`loose_name`], it keeps words apart.
+pub fn folded(text: &str) -> String {
+    let bare = text.replace(['\'', '`', '´', '‘', '’'], "");
+    let parts = DecomposingNormalizerBorrowed::new_nfkd().normalize(&bare);
+    let mut folded = String::with_capacity(parts.len());
+    for letter in parts.to_lowercase().chars() {
+        match letter {
+            '\u{300}'..='\u{36f}' => {}
+            'ß' => folded.push_str("ss"),
+            'æ' => folded.push_str("ae"),
+            'œ' => folded.push_str("oe"),
+            'đ' => folded.push('d'),
+            'ı' => folded.push('i'),
+            'ł' => folded.push('l'),
+            'ø' => folded.push('o'),
+            other => folded.push(other),
+        }
+    }
+    folded
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,8 +1,12 @@
 // Searches lists that the page has.
 
-/** @param {string} text Returned without case and accents. */
+/** @type {Record<string, string>} Letters that Unicode does not split into a plain letter and an accent. */
+const PLAIN = { ß: "ss", æ: "ae", œ: "oe", đ: "d", ı: "i", ł: "l", ø: "o" };
+
+/** @param {string} text Returned without case, accents and apostrophes, as by the server's `folded`. */
 export function folded(text) {
-  return text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
+  const bare = text.replace(/['`´‘’]/g, "").normalize("NFKD").toLowerCase().replace(/[\u0300-\u036f]/g, "");
+  return bare.replace(/\P{ASCII}/gu, (letter) => PLAIN[letter] ?? letter);
 }
 
 /**

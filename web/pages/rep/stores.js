@@ -68,6 +68,9 @@ async function openVisit(chosen) {
   location.replace(path`#visit=${visit}`);
 }
 
+/** @param {string} number */
+const plainNumber = (number) => folded(number).replace(/^0+/, "");
+
 /** @param {{hers: Store[], catalogue: Store[]}} props */
 export function StorePicker({ hers, catalogue }) {
   const [typed, setTyped] = useState("");
@@ -81,11 +84,14 @@ export function StorePicker({ hers, catalogue }) {
   const matches = ({ store, name, chain, address, city }) => hasWords(store, name, chain, address, city);
   const own = hers.filter(matches);
   // A whole number finds its store, however many others contain it.
-  const exact = catalogue.filter(({ store }) => folded(store) === folded(search));
+  const isExact = (/** @type {Store} */ { store }) => search !== "" && plainNumber(store) === plainNumber(search);
+  const exact = [...hers, ...catalogue].filter(isExact);
   /** @type {Store[]} */
   const found = value?.stores.length ? value.stores : catalogue.filter(matches);
   const stores = [...new Map([...own, ...exact, ...recent().filter(matches), ...found, ...own].map((store) => [store.store, store])).values()];
   const others = stores.slice(own.length, own.length + SHOWN_MAX);
+  // A new store's number may be a part of a listed one.
+  const isUnlisted = !stores.length || (/^\S*\d\S*$/.test(search) && !stores.some(isExact) && !value?.next);
 
   const choose = (/** @type {Store} */ store) => {
     setOpening(true);
@@ -112,7 +118,7 @@ export function StorePicker({ hers, catalogue }) {
       ${others.length > 0 && html`<h2>${texts.otherStores}</h2>`}`}
     <ul class="stack stores">
       ${others.map((store) => row(store))}
-      ${search && !stores.length && (value || problem) && row({ store: search }, texts.notListed, () => setAsking(true))}
+      ${search && isUnlisted && (value || problem) && row({ store: search }, texts.notListed, () => setAsking(true))}
     </ul>
     ${(value?.next || stores.length > own.length + SHOWN_MAX) && html`<p class="quiet">${texts.moreStores}</p>`}
     ${isAsking &&

@@ -22,12 +22,18 @@ let partBytes = 32 * 1024;
 export async function sendPhoto(url, photo, upload, onProgress) {
   let offset = upload ? await offsetOf(upload) : undefined;
   if (offset === undefined) [upload, offset] = [await begin(url, photo), 0];
-  // 10 minutes is the server's limit.
-  if (!upload) return call(url, { method: "PUT", body: photo, silenceMs: 600_000 });
-  while (offset < photo.size) {
-    onProgress(upload, offset / photo.size);
-    offset = await sendPart(upload, offset, photo.slice(offset, offset + partBytes));
+  try {
+    while (upload && offset < photo.size) {
+      onProgress(upload, offset / photo.size);
+      offset = await sendPart(upload, offset, photo.slice(offset, offset + partBytes));
+    }
+    if (upload) return;
+  } catch (error) {
+    // The server has just answered, so this may be a firewall that refuses every PATCH.
+    if (offset > 0 || Problem.from(error).field !== "network") throw error;
   }
+  // 10 minutes is the server's limit.
+  await call(url, { method: "PUT", body: photo, silenceMs: 600_000 });
 }
 
 /** @type {(url: string, photo: Blob) => Promise<string | undefined>} `undefined`: the server may be too old for tus. */

@@ -4,6 +4,7 @@ use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::catalogue::{Catalogue, Product, Store};
+use rebound_text::folded;
 
 use crate::service::ShelfService;
 
@@ -26,20 +27,19 @@ pub(crate) fn stores_matching<'a>(
     catalogue: &'a Catalogue,
     request: &v1::SearchRequest,
 ) -> impl Iterator<Item = &'a Store> {
-    let (search, rep) = (request.search.to_lowercase(), request.rep.to_lowercase());
+    let (search, rep) = (folded(&request.search), request.rep.to_lowercase());
+    let number = catalogue.store_number(&request.search).to_owned();
     catalogue.stores.iter().filter(move |one| {
+        let texts = [
+            &one.store,
+            &one.name,
+            &one.chain,
+            &one.sales_region,
+            &one.address,
+            &one.city,
+        ];
         (rep.is_empty() || one.rep.to_lowercase() == rep)
-            && has_words(
-                [
-                    &one.store,
-                    &one.name,
-                    &one.chain,
-                    &one.sales_region,
-                    &one.address,
-                    &one.city,
-                ],
-                &search,
-            )
+            && (one.store == number || has_words(texts, &search))
     })
 }
 
@@ -72,7 +72,7 @@ pub(super) async fn products(
     request: v1::SearchRequest,
 ) -> Result<v1::ProductsReply, ApiError> {
     search(service, call, request, |catalogue, request| {
-        let (all, search) = (&catalogue.products, request.search.to_lowercase());
+        let (all, search) = (&catalogue.products, folded(&request.search));
         let later = all[all.partition_point(|one| one.sku <= request.after)..].iter();
         let matches = |one: &&Product| {
             has_words(
@@ -124,10 +124,10 @@ pub(crate) async fn search<R: Send + 'static>(
     Ok(found.await?)
 }
 
-/// True if the texts have all words of a search in lower case.
+/// True if the texts have all words of a [`folded`] search.
 fn has_words<const N: usize>(texts: [&String; N], search: &str) -> bool {
     search.is_empty() || {
-        let text = texts.map(String::as_str).join(" ").to_lowercase();
+        let text = folded(&texts.map(String::as_str).join(" "));
         search.split_whitespace().all(|word| text.contains(word))
     }
 }
