@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import PROGRAMS, ROOT, Cluster, need
+from harness import ROOT, Cluster, clusters, need
 from network import Network
 from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
 from reps import Tenant
@@ -30,20 +30,6 @@ expect.set_options(timeout=60_000)
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--pages-from-tree", action="store_true", help="cluster.url serves web/pages without a build")
     parser.addoption("--write-openapi", action="store_true", help="write docs/openapi.json anew")
-
-
-@contextlib.contextmanager
-def clusters(options: pytest.Config, folders: pytest.TempPathFactory) -> Iterator[Callable[..., Cluster]]:
-    """Gives a function with the arguments of `Cluster.start`, and stops its clusters at the end."""
-    assert (PROGRAMS / "rebound").exists(), f"{PROGRAMS} has no programs: run `make quick`, or set REBOUND_BIN"
-    with contextlib.ExitStack() as stack:
-
-        def start(servers: int = 3, config: str = "", workers: int = 1, recogniser: str = "digest") -> Cluster:
-            made = Cluster(folders.mktemp("cluster"), options.getoption("--pages-from-tree"))
-            stack.callback(made.stop)
-            return made.start(servers, config, workers, recogniser)
-
-        yield start
 
 
 @pytest.fixture(scope="session")

@@ -330,3 +330,17 @@ def temporary_cluster() -> Iterator[Cluster]:
             yield cluster
         finally:
             cluster.stop()
+
+
+@contextlib.contextmanager
+def clusters(options: pytest.Config, folders: pytest.TempPathFactory) -> Iterator[Callable[..., Cluster]]:
+    """Gives a function with the arguments of `Cluster.start`, and stops its clusters at the end."""
+    assert (PROGRAMS / "rebound").exists(), f"{PROGRAMS} has no programs: run `make quick`, or set REBOUND_BIN"
+    with contextlib.ExitStack() as stack:
+
+        def start(servers: int = 3, config: str = "", workers: int = 1, recogniser: str = "digest") -> Cluster:
+            made = Cluster(folders.mktemp("cluster"), options.getoption("--pages-from-tree"))
+            stack.callback(made.stop)
+            return made.start(servers, config, workers, recogniser)
+
+        yield start

@@ -8,8 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from conftest import clusters
-from harness import Cluster, until
+from harness import Cluster, clusters, until
 from PIL import Image
 from playwright.sync_api import Page, expect
 from test_catalogues import PRODUCTS, files

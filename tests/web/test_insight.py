@@ -17,8 +17,7 @@ from typing import Any
 import duckdb
 import harness
 import pytest
-from conftest import clusters
-from harness import Cluster, until
+from harness import Cluster, clusters, until
 
 TODAY = datetime.datetime.now(datetime.UTC).date()
 FIRST = TODAY - datetime.timedelta(days=45)

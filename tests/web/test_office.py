@@ -15,8 +15,7 @@ from typing import Any
 
 import harness
 import pytest
-from conftest import clusters
-from harness import Cluster, until
+from harness import Cluster, clusters, until
 from PIL import Image, ImageDraw
 from playwright.sync_api import Locator, Page, Route, expect
 

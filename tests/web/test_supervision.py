@@ -10,8 +10,7 @@ from typing import Any
 
 import harness
 import pytest
-from conftest import clusters
-from harness import Cluster, until
+from harness import Cluster, clusters, until
 from PIL import Image, ImageDraw
 from playwright.sync_api import Page, Route, expect
 from rebound_client import Client, Visit

@@ -16,8 +16,7 @@ from urllib.parse import quote
 
 import httpx
 import pytest
-from conftest import clusters
-from harness import ENVIRON, Cluster, Server, until
+from harness import ENVIRON, Cluster, Server, clusters, until
 from seaweedfs import SeaweedFS
 
 Json = dict[str, Any]
