@@ -96,6 +96,7 @@ def test_each_request_of_a_page_names_its_person(north, network, desktop):
 @pytest.mark.parametrize("end", ["revoked while open", "revoked while closed", "signs out offline"])
 def test_the_end_of_access_leaves_no_report_on_the_phone(north, network, phone, end):
     visit = read_report(north, phone)
+    copy = {"Authorization": f"Bearer {phone.context.cookies()[0]['value']}"}
     if end == "signs out offline":
         tab = phone.context.new_page()
         tab.on("dialog", lambda dialog: dialog.accept())
@@ -120,6 +121,7 @@ def test_the_end_of_access_leaves_no_report_on_the_phone(north, network, phone, 
     network.heal()
     expect(later.get_by_role("heading", name="Sign in")).to_be_visible()
     assert later.request.get(f"{network.url}/v1/visits").status == 401
+    assert later.request.get(f"{network.url}/v1/visits", headers=copy).status == 401
 
 
 def test_signing_out_at_the_desk_erases_the_copies_too(north, desktop):

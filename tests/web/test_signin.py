@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import pytest
 from harness import ENVIRON, PROGRAMS, Cluster, events, until
 from test_uploads import png
 
@@ -68,6 +69,38 @@ def test_a_link_works_once_and_its_cookie_on_every_server(cluster: Cluster, envi
     assert 29 * 86_400 < int(renewed.headers["set-cookie"].split("Max-Age=")[1].split(";")[0]) <= 30 * 86_400
     assert browser.delete("/v1/session").status_code == 204
     assert statuses(cluster, browser) == {401}
+
+
+@pytest.mark.parametrize("flags", [(), ("--user", "ada", "--role", "rep")], ids=["first admin", "rep"])
+def test_signing_out_ends_every_copy_of_that_session_alone(new_cluster, flags):
+    cluster = new_cluster(workers=0)
+    phone, laptop = (signed_in(cluster, web(cluster, *flags)) for _ in range(2))
+    copy = bearer(cluster, phone.cookies["rebound"])
+    renewed = bearer(cluster, phone.get("/v1/session").cookies["rebound"])
+    phone.put("/v1/visits/v1", json={"store": "S1"}).raise_for_status()
+    guest = bearer(cluster, made(phone.post("/v1/visits/v1/shares"))["secret"])
+
+    assert phone.delete(f"{cluster.followers()[0].url}/v1/session").status_code == 204
+    assert statuses(cluster, copy) == statuses(cluster, renewed) == {401}
+    assert copy.delete("/v1/session").status_code == guest.delete("/v1/session").status_code == 204
+
+    for server in cluster.servers:
+        server.kill()
+    for server in cluster.servers:
+        server.start()
+    assert statuses(cluster, laptop) == statuses(cluster, guest) == {200}
+    assert statuses(cluster, copy) == {401}
+
+
+def test_signing_out_without_a_leader_clears_the_cookie_and_claims_no_more(new_cluster):
+    cluster = new_cluster(workers=0)
+    phone = signed_in(cluster, web(cluster, "--user", "ada", "--role", "rep"))
+    last, other = cluster.followers()
+    cluster.leader().kill()
+    other.kill()
+    assert phone.delete(f"{last.url}/v1/session").status_code == 503
+    assert not phone.cookies
+    assert phone.delete(f"{last.url}/v1/session").status_code == 204
 
 
 def test_a_link_is_no_token_and_a_token_no_link(cluster: Cluster, environment: str) -> None:
@@ -189,13 +222,17 @@ def test_only_its_rep_and_her_guests_get_a_photo(cluster: Cluster, environment: 
     assert bob.get(path).status_code == 404
 
 
-def test_a_stream_ends_with_its_session(cluster: Cluster, environment: str) -> None:
+@pytest.mark.parametrize("end", ["is revoked", "signs out"])
+def test_a_stream_ends_with_its_session(cluster: Cluster, environment: str, end: str) -> None:
     ada = signed_in(cluster, web(cluster, "--user", "ada", "--role", "rep", "--environment", environment))
     ada.put("/v1/visits/v1", json={"store": "S1"}).raise_for_status()
     with ada.stream("GET", "/v1/visits/v1/events") as response:
         stream = events(response)
         assert next(stream)[0] == "state"
-        cluster.run("user", "revoke", "ada", "--environment", environment)
+        if end == "signs out":
+            ada.delete("/v1/session").raise_for_status()
+        else:
+            cluster.run("user", "revoke", "ada", "--environment", environment)
         name, problem = list(stream)[-1]
     assert (name, problem["status"]) == ("problem", 401)
 

@@ -252,6 +252,8 @@ pub enum Command {
     Roll(Box<crate::state::rolls::RollCommand>),
     /// Moves visits between memory and disk.
     Past(crate::state::past::PastCommand),
+    /// Ends the user's session whose link was made at this time.
+    SignOut { user: Subject, session: Time },
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -349,6 +351,7 @@ impl Command {
                 hash.map_or(0, |hash| hash.len()) + subject.as_ref().map_or(0, Subject::bytes)
             }
             Command::SecretUsed { hash } => hash.len(),
+            Command::SignOut { user, .. } => user.bytes(),
             Command::Delegated { command } => command.bytes(),
             Command::Environment(change) => change
                 .places()
@@ -385,6 +388,7 @@ impl Command {
             Command::AuditCalls(_) | Command::AuditFor { .. } => version::AUDIT,
             Command::MemberMove { .. } => version::MOVE,
             Command::Past(_) => version::PAST_VISITS,
+            Command::SignOut { .. } => version::SIGN_OUT,
             Command::Roll(_) => version::ROLLS,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
             Command::Visit(command) => command.since(),

@@ -122,6 +122,8 @@ pub const ENVIRONMENT_USERS_MAX: usize = 5_000;
 pub const ENVIRONMENT_SECRETS_MAX: usize = 1_000;
 /// A user with this many secrets gets more only from an admin.
 pub const USER_SECRETS_MAX: usize = 20;
+/// A session ends once its user has signed out of this many later ones. The meaning of stored records depends on it.
+pub const USER_SIGN_OUTS_MAX: usize = 100;
 /// How many of [`HOLDERS_MAX`] and of [`SECRETS_MAX`] tenants cannot take, in percent. Admins and workers need them.
 pub const ACCESS_RESERVE_PERCENT: usize = 20;
 /// How much of each limit of the cluster is [reserved](crate::share::Share) for single environments, in percent.

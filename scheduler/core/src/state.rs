@@ -115,6 +115,7 @@ mod number {
     pub const GENERATIONS: u8 = 46;
     pub const SERVER_LOAD: u8 = 50;
     pub const PAST: u8 = 51;
+    pub const SIGN_OUTS: u8 = 52;
     /// No table in memory: the records of past visits. They lie behind all others, and a start does not read them.
     pub const PAST_RECORDS: u8 = 250;
 }
@@ -308,7 +309,7 @@ impl State {
             policies: Policies::new(number::POLICIES),
             generations: generations::Generations::new(number::GENERATIONS),
             rolls: rolls::Rolls::new(number::ROLLS, number::SERVER_LOAD),
-            access: Access::new(number::HOLDERS, number::SECRETS),
+            access: Access::new(number::HOLDERS, number::SECRETS, number::SIGN_OUTS),
             audit: AuditTrail::new(number::AUDIT),
             documents: Documents::new(number::DOCUMENTS, number::UPLOADS),
             visits: Visits::new(number::VISITS),
@@ -470,6 +471,7 @@ impl State {
             Command::Delegated { command } => self.delegated(context, command),
             Command::SetSigningKey { key } => self.set_signing_key(context, *key),
             Command::SignIn { hash } => self.sign_in(context, hash),
+            Command::SignOut { user, session } => self.sign_out(context, user, *session),
             Command::SecretUsed { hash } => self.secret_used(context, hash),
             Command::AuditCalls(calls) => self.audit_calls(context, calls),
             Command::AuditFor { days } => self.audit_for(*days),

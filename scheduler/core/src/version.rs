@@ -82,9 +82,11 @@ pub const VCPU_QUOTAS: u16 = 11;
 pub const PAST_VISITS: u16 = 12;
 /// From this version on, visits can be moved and deleted, photos have scenes, and a photo of two visits is noticed.
 pub const SUPERVISION: u16 = 13;
+/// From this version on, signing out ends the session on all servers ([`crate::state::access::SignOuts`]).
+pub const SIGN_OUT: u16 = 14;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 14;
+pub const NEXT: u16 = 15;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

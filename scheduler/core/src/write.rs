@@ -178,6 +178,7 @@ commands! {
     Delegated { command: Box<Command> };
     SetSigningKey { key: SigningKey };
     SignIn { hash: [u8; 32] };
+    SignOut { user: Subject, session: Time };
     Enrol { hash: Option<[u8; 32]>, subject: Option<Subject>, until: Option<Time> }
         -> Enrolled: Reply::Enrolled { serial, subject, role } => Enrolled { serial, subject, role };
     AuditFor { days: u32 };

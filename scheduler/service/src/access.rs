@@ -26,7 +26,7 @@ mod links;
 mod people;
 
 use holders::{holders, revoke_token, revoke_worker};
-use links::{create_link, lasts, share_report, sign_in};
+use links::{create_link, lasts, share_report, sign_in, sign_out};
 use people::user_set;
 
 /// How long a login code, a joining token or an added server's invitation is valid by default, in µs.
@@ -43,6 +43,7 @@ calls! {
     "Access/WhoAmI", SIGNED_IN => who_am_i(v1::WhoAmIRequest) -> v1::WhoAmIReply;
     "Access/CreateLink", SIGNED_IN => create_link(v1::CreateLinkRequest) -> v1::LinkReply;
     "Access/SignIn", Rule::Anyone => sign_in(v1::SignInRequest) -> v1::SignInReply;
+    "Access/SignOut", SIGNED_IN => sign_out(v1::SignOutRequest) -> v1::SignOutReply;
     "Access/ShareReport", VISIT => share_report(v1::ShareReportRequest) -> v1::LinkReply;
     "Access/Holders", OPERATE => holders(v1::HoldersRequest) -> v1::HoldersReply;
     "Access/SetUser", OPERATE => set_user(v1::SetUserRequest) -> v1::SetUserReply;

@@ -1,7 +1,7 @@
 //! A reference model of who may use the cluster. It works out from the log alone which certificates are valid and which
 //! secrets can be used.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::command::{Command, Entry};
 use rebound_core::limits::WORKER_KNOWN_FOR;
@@ -27,6 +27,7 @@ pub(super) struct Access {
     /// When each secret was made.
     made: BTreeMap<[u8; 32], Time>,
     signing_key: Option<SigningKey>,
+    signed_out: BTreeSet<(Subject, Time)>,
 }
 
 /// Whether a secret can be used at the time `now`.
@@ -94,6 +95,9 @@ impl Access {
                 if matches!(self.usable(hash), Some((Purpose::Link(_), ..))) && !self.has_ended(hash) =>
             {
                 self.secrets.remove(hash);
+            }
+            Command::SignOut { user, session } => {
+                self.signed_out.insert((user.clone(), *session));
             }
             Command::SetSigningKey { key } => self.signing_key = self.signing_key.or(Some(*key)),
             Command::Revoke {
@@ -185,6 +189,14 @@ impl Access {
             return Some("the signing key is not the first one in the log".to_owned());
         }
         let (access, now) = (state.access(), state.now());
+        for (user, session) in &self.signed_out {
+            if !access
+                .sign_outs()
+                .any(|(of, own)| of == user && own.has_ended(*session))
+            {
+                return Some(format!("{user} has signed out of a session that is still valid"));
+            }
+        }
         let holders = access.holders().map(|(subject, one)| {
             let since = (!one.revoked).then_some(one.since);
             (subject.clone(), (one.role, since, one.made))

@@ -7,6 +7,7 @@ use qrcode::render::svg;
 use rebound_api::text::{text_opt, time_opt};
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
+use tonic::Code;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -133,12 +134,26 @@ async fn get_session(caller: Caller) -> Result<Response, Problem> {
     describe(&caller.here()).await
 }
 
-/// Signs out: clears the cookie, unless `Rebound-Person` names somebody else than its owner.
+/// Signs out: ends the session and clears the cookie, unless `Rebound-Person` names somebody else than its owner.
 #[utoipa::path(delete, path = "/v1/session", tag = "session", security(()),
-    responses((status = 204, description = "The browser has no session any more.")))]
-async fn sign_out(Anybody(caller): Anybody) -> impl IntoResponse {
-    let is_own = !caller.is_somebody_else().await.unwrap_or(false);
-    (StatusCode::NO_CONTENT, is_own.then(|| cookie(&caller, "", 0)), ())
+    responses((status = 204, description = "The browser has no session any more."),
+        (status = 503, description = "No leader answered. The cookie is cleared, but a copy of it may still work.")))]
+async fn sign_out(Anybody(caller): Anybody) -> Response {
+    if caller.is_somebody_else().await.unwrap_or(false) {
+        return StatusCode::NO_CONTENT.into_response();
+    }
+    (cookie(&caller, "", 0), end_session(&caller).await).into_response()
+}
+
+async fn end_session(caller: &Caller) -> Result<StatusCode, Problem> {
+    // The session may have ended already, or the leader's build may be too old to end it.
+    if caller.token().is_some()
+        && let Err(status) = caller.access().sign_out(v1::SignOutRequest::default()).await
+        && !matches!(status.code(), Code::Unauthenticated | Code::Unimplemented)
+    {
+        return Err(status.into());
+    }
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Creates a link that signs the caller in on another device. It works once, for an hour.

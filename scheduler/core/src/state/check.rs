@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 37] = [
+    pub const CHECKS: [Check; 38] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
@@ -60,6 +60,7 @@ impl State {
             state.rolls.load.check()
         }),
         (number::PAST, "past visits", |state| state.past.check()),
+        (number::SIGN_OUTS, "sign-outs", State::check_sign_outs),
     ];
 
     /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.

@@ -21,7 +21,7 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 37] {
+    fn tables(&mut self) -> [&mut dyn Settles; 38] {
         [
             // First, since it keeps the changes from before a loan.
             &mut self.past,
@@ -53,6 +53,7 @@ impl State {
             &mut self.rolls.load,
             &mut self.access.holders,
             &mut self.access.secrets,
+            &mut self.access.sign_outs,
             &mut self.audit.days,
             &mut self.documents.table,
             &mut self.documents.uploads,
@@ -96,6 +97,7 @@ impl State {
             self.rolls.load.digest(),
             self.access.holders.digest(),
             self.access.secrets.digest(),
+            self.access.sign_outs.digest(),
             self.audit.days.digest(),
             self.documents.table.digest(),
             self.documents.uploads.digest(),
@@ -202,6 +204,7 @@ impl State {
             number::SERVER_LOAD => self.rolls.load.load(key, value),
             number::HOLDERS => self.access.holders.load(key, value),
             number::SECRETS => self.access.secrets.load(key, value),
+            number::SIGN_OUTS => self.access.sign_outs.load(key, value),
             number::AUDIT => self.audit.days.load(key, value),
             number::DOCUMENTS => self.documents.table.load(key, value),
             number::UPLOADS => self.documents.uploads.load(key, value),
@@ -244,6 +247,7 @@ impl State {
         self.rolls.load.dump(&mut each);
         self.access.holders.dump(&mut each);
         self.access.secrets.dump(&mut each);
+        self.access.sign_outs.dump(&mut each);
         self.audit.days.dump(&mut each);
         self.documents.table.dump(&mut each);
         self.documents.uploads.dump(&mut each);

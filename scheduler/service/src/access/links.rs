@@ -1,4 +1,4 @@
-//! The calls about links: those that sign a browser in, and those that share one report.
+//! The calls that sign a browser in with a link, that sign it out, and that share one report.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::access::{Bounds, Holder, Link, Purpose, Role, SigningKey, Subject};
 use rebound_core::state::visits::VisitRef;
 use rebound_core::types::{Time, micros};
-use rebound_core::write::{SetSigningKey, SignIn};
+use rebound_core::version::SIGN_OUT;
+use rebound_core::write::{SetSigningKey, SignIn, SignOut};
 use rebound_proto::v1;
 use rebound_tls::Who;
 
@@ -163,6 +164,22 @@ pub(super) async fn sign_in(
         Err(NodeError::Refused(RequestError::Rejected(CommandError::Missing { .. }))) => Err(refuse()),
         Err(error) => Err(error.into()),
     }
+}
+
+pub(super) async fn sign_out(
+    service: &Service,
+    call: &CallContext,
+    request: v1::SignOutRequest,
+) -> Result<v1::SignOutReply, ApiError> {
+    let session = match call.login() {
+        Login::Session { since, .. } if service.users.version() >= SIGN_OUT => since,
+        _ => return Ok(v1::SignOutReply { ended: false }),
+    };
+    let user = Subject::user(call.home(), call.actor());
+    service
+        .write(call, request.timeout_us, SignOut { user, session })
+        .await?;
+    Ok(v1::SignOutReply { ended: true })
 }
 
 pub(super) async fn share_report(

@@ -17,7 +17,7 @@ pub(crate) struct Ticket {
     /// The environment and name of the user who is signed in, or who has shared the link.
     pub environment: String,
     pub name: String,
-    /// The ticket ends if that user is changed after this time of the cluster's clock.
+    /// The ticket ends if that user is changed after this time of the cluster's clock. It also names a session.
     pub since: Time,
     pub bounds: Bounds,
     /// When the ticket expires, by the wall clock.

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rebound_core::state::State;
-use rebound_core::state::access::{Holder, Purpose, Role as CoreRole, Secret, SigningKey, Subject};
+use rebound_core::state::access::{Holder, Purpose, Role as CoreRole, Secret, SignOuts, SigningKey, Subject};
 use rebound_core::types::{Index, ReplicaId, Time};
 use rebound_tls::{Certificate, REPLACED, Refusal, Role, Who};
 use sha2::{Digest as _, Sha256};
@@ -55,7 +55,7 @@ pub struct PlayedClock {
 
 #[derive(Default)]
 struct Applied {
-    /// Log index of the last entry that changed `holders` or `secrets`.
+    /// Log index of the last entry that changed `holders`, `secrets` or `sign_outs`.
     changed: Index,
     /// Log index of the last entry that changed the members, and the cluster's version.
     cluster: (Index, u16),
@@ -64,6 +64,7 @@ struct Applied {
     last_member: ReplicaId,
     holders: BTreeMap<Subject, Holder>,
     secrets: BTreeMap<[u8; 32], Secret>,
+    sign_outs: BTreeMap<Subject, SignOuts>,
     signing_key: Option<SigningKey>,
 }
 
@@ -103,6 +104,10 @@ impl Users {
             members: state.members.iter().map(|(id, _)| id).collect(),
             last_member: state.meta().last_member,
             signing_key: state.meta().signing_key,
+            sign_outs: access
+                .sign_outs()
+                .map(|(user, own)| (user.clone(), own.clone()))
+                .collect(),
             holders: access
                 .holders()
                 .map(|(subject, holder)| (subject.clone(), holder.clone()))
@@ -223,12 +228,17 @@ impl Users {
         SigningKey(mixed.finalize().into())
     }
 
-    /// True unless a ticket has expired, its user was revoked, changed or lost, or the token that it comes from was revoked.
+    /// True unless a ticket has expired or signed out, its user was revoked, changed or lost, or the token that it comes
+    /// from was revoked.
     pub(crate) fn accepts(&self, ticket: &Ticket) -> bool {
         let known = self.read();
-        let user = known
-            .holders
-            .get(&Subject::user(&ticket.environment, &ticket.name));
+        let subject = Subject::user(&ticket.environment, &ticket.name);
+        let user = known.holders.get(&subject);
+        let has_signed_out = matches!(ticket.grants, Grant::Session(_))
+            && known
+                .sign_outs
+                .get(&subject)
+                .is_some_and(|own| own.has_ended(ticket.since));
         let is_unchanged = |user: &Holder| match ticket.grants {
             Grant::Session(role) if user.role != Some(role) => false,
             _ => !user.revoked && user.made <= ticket.since,
@@ -239,6 +249,7 @@ impl Users {
             || ticket.since == Time(0)
             || (ticket.name.as_str(), ticket.environment.as_str()) == FIRST_ADMIN;
         time(ticket.expires) > SystemTime::now()
+            && !has_signed_out
             && user.map_or(needs_no_user, is_unchanged)
             && ticket
                 .bounds

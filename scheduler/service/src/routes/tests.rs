@@ -75,7 +75,7 @@ fn each_rule_takes_whom_it_names_and_nobody_else() {
 /// wrong rule for a single call.
 #[test]
 fn each_role_has_its_calls() {
-    let signed_in = ["Access/CreateLink", "Access/WhoAmI"];
+    let signed_in = ["Access/CreateLink", "Access/SignOut", "Access/WhoAmI"];
     let changing_visits = ["Access/ShareReport"];
     let overviews = [
         "Fleet/Costs",

@@ -111,6 +111,7 @@ pass_on! {
     who_am_i(WhoAmIRequest) -> WhoAmIReply;
     create_link(CreateLinkRequest) -> LinkReply;
     sign_in(SignInRequest) -> SignInReply;
+    sign_out(SignOutRequest) -> SignOutReply;
     share_report(ShareReportRequest) -> LinkReply;
     holders(HoldersRequest) -> HoldersReply;
     set_user(SetUserRequest) -> SetUserReply;

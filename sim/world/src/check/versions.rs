@@ -41,6 +41,7 @@ fn brought_by(command: &Command) -> u16 {
         Command::Document(_) | Command::DocumentSent { .. } => 5,
         Command::Visit(one) if matches!(**one, VisitCommand::Move { .. } | VisitCommand::Delete { .. }) => 13,
         Command::Visit(_) | Command::Revoke { .. } => 8,
+        Command::SignOut { .. } => 14,
         Command::Past(_) => 12,
         Command::Roll(_) => 10,
         Command::Upload(_) => 9,

@@ -1,8 +1,9 @@
-//! People make links and sign in with them, a tenant manages its users, and an admin revokes secrets and workers.
+//! People make links and sign in and out, a tenant manages its users, and an admin revokes secrets and workers.
 
 use rebound_core::command::Command;
 use rebound_core::replica::Request;
 use rebound_core::state::access::{Bounds, Link, Purpose, Revocation, Role, SigningKey, Subject};
+use rebound_core::types::Time;
 use rebound_sim::rng::Rng;
 
 use super::World;
@@ -26,7 +27,7 @@ impl World {
         let delegated = |command| Command::Delegated {
             command: Box::new(command),
         };
-        let command = match rng.within(0, 13) {
+        let command = match rng.within(0, 16) {
             0..=3 => {
                 let user = Subject::user(&environment, &name);
                 let own = state.access().holder(&user).and_then(|holder| holder.role);
@@ -56,6 +57,10 @@ impl World {
             },
             12 => Command::Revoke {
                 what: Revocation::Secret(hash),
+            },
+            13..=15 => Command::SignOut {
+                user: Subject::user(&environment, &name),
+                session: Time(rng.within(1, NAMES)),
             },
             _ => Command::Revoke {
                 what: Revocation::Worker(format!("machine {}", rng.within(1, NAMES))),

@@ -30,9 +30,11 @@ mod commands;
 mod delegation;
 mod links;
 mod revocation;
+mod sign_out;
 
 pub use links::{Bounds, Link, SigningKey};
 pub use revocation::{Revocation, secret_id};
+pub use sign_out::SignOuts;
 
 /// What a user may do. Roles are stored by position, which says nothing about their rights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -215,6 +217,7 @@ impl Secret {
 pub struct Access {
     pub(crate) holders: Table<Subject, Holder>,
     pub(crate) secrets: Table<[u8; 32], Secret>,
+    pub(crate) sign_outs: Table<Subject, SignOuts>,
     /// Workers that are not revoked, by the time of their last certificate.
     workers: BTreeSet<(Time, Subject)>,
     /// Secrets by the time at which they expire.
@@ -223,10 +226,11 @@ pub struct Access {
 }
 
 impl Access {
-    pub(crate) fn new(holders: u8, secrets: u8) -> Access {
+    pub(crate) fn new(holders: u8, secrets: u8, sign_outs: u8) -> Access {
         Access {
             holders: Table::new(holders),
             secrets: Table::new(secrets),
+            sign_outs: Table::new(sign_outs),
             workers: BTreeSet::new(),
             ends: BTreeSet::new(),
             changed: 0,
@@ -265,6 +269,11 @@ impl Access {
     /// All secrets, by their sha256.
     pub fn secrets(&self) -> impl Iterator<Item = (&[u8; 32], &Secret)> {
         self.secrets.iter()
+    }
+
+    /// All users who have signed out of a session.
+    pub fn sign_outs(&self) -> impl Iterator<Item = (&Subject, &SignOuts)> {
+        self.sign_outs.iter()
     }
 
     /// Records a user with a role, or a worker. The subject's certificates from before this entry become invalid.

@@ -1,9 +1,9 @@
 //! Links, the signing key, and what others than admins may change.
 
 use super::*;
-use crate::limits::{ENVIRONMENT_SECRETS_MAX, USER_SECRETS_MAX};
+use crate::limits::{ENVIRONMENT_SECRETS_MAX, USER_SECRETS_MAX, USER_SIGN_OUTS_MAX};
 use crate::state::cluster::shares::for_tenants;
-use crate::version::WEB;
+use crate::version::{SIGN_OUT, WEB};
 
 /// A cluster with the rep `ada`. Its entries come from `root` of the environment `default`.
 fn log() -> Log {
@@ -63,6 +63,32 @@ fn a_link_works_once_and_only_as_a_link() {
     log.add(4, link(ada(), Role::Rep), MINUTE, 1).unwrap();
     log.now.0 += MINUTE;
     assert!(sign_in(&mut log, 4).is_err(), "it has expired");
+}
+
+#[test]
+fn a_session_that_has_signed_out_never_comes_back() {
+    let mut log = log();
+    log.apply(Command::FinalizeUpgrade { to: SIGN_OUT }).unwrap();
+    let mut sign_out = |at| {
+        log.apply(Command::SignOut {
+            user: ada(),
+            session: Time(at),
+        })
+        .unwrap();
+        let sign_outs = log.state.access.sign_outs.get(&ada()).unwrap();
+        [1, 2, 3, 1_000].map(|at| sign_outs.has_ended(Time(at)))
+    };
+    // Repeats do not fill the list.
+    for at in [2, 2].into_iter().chain((10..).take(USER_SIGN_OUTS_MAX - 2)) {
+        assert_eq!(sign_out(at), [false, true, false, false]);
+    }
+    assert_eq!(sign_out(2_000), [true, true, false, false], "the list is full");
+    assert_eq!(
+        sign_out(2_001),
+        [true, true, true, false],
+        "session 2 has left it"
+    );
+    assert_eq!(sign_out(1), [true, true, true, false]);
 }
 
 #[test]
