@@ -95,12 +95,14 @@ def test_signing_out_ends_every_copy_of_that_session_alone(new_cluster, flags):
 def test_signing_out_without_a_leader_clears_the_cookie_and_claims_no_more(new_cluster):
     cluster = new_cluster(workers=0)
     phone = signed_in(cluster, web(cluster, "--user", "ada", "--role", "rep"))
+    program = bearer(cluster, cluster.token())
     last, other = cluster.followers()
     cluster.leader().kill()
     other.kill()
     assert phone.delete(f"{last.url}/v1/session").status_code == 503
     assert not phone.cookies
-    assert phone.delete(f"{last.url}/v1/session").status_code == 204
+    for without_session in (phone, program):
+        assert without_session.delete(f"{last.url}/v1/session").status_code == 204
 
 
 def test_a_link_is_no_token_and_a_token_no_link(cluster: Cluster, environment: str) -> None:

@@ -7,7 +7,7 @@ use qrcode::render::svg;
 use rebound_api::text::{text_opt, time_opt};
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
-use tonic::Code;
+use tonic::{Code, Status};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -146,12 +146,17 @@ async fn sign_out(Anybody(caller): Anybody) -> Response {
 }
 
 async fn end_session(caller: &Caller) -> Result<StatusCode, Problem> {
-    // The session may have ended already, or the leader's build may be too old to end it.
+    let request = v1::SignOutRequest::default();
+    let is_open = |status: &Status| status.code() != Code::Unauthenticated;
+    // Ask this server first, and only once. It needs no leader to see that there is nothing to record. During an
+    // upgrade, the leader may not know the call.
     if caller.token().is_some()
-        && let Err(status) = caller.access().sign_out(v1::SignOutRequest::default()).await
-        && !matches!(status.code(), Code::Unauthenticated | Code::Unimplemented)
+        && let Err(here) = caller.here().streaming().access().sign_out(request).await
+        && is_open(&here)
+        && let Err(at_leader) = caller.access().sign_out(request).await
+        && is_open(&at_leader)
     {
-        return Err(status.into());
+        return Err(at_leader.into());
     }
     Ok(StatusCode::NO_CONTENT)
 }
