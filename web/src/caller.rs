@@ -109,6 +109,13 @@ impl Caller {
         Ok(caller)
     }
 
+    /// The same caller in her own environment, whichever the request names.
+    pub(crate) fn at_home(&self) -> Caller {
+        let mut caller = self.clone();
+        caller.channel.metadata.remove(ENVIRONMENT_KEY);
+        caller
+    }
+
     /// The bearer token, or else the value of the session cookie.
     pub fn token(&self) -> Option<&str> {
         text(&self.channel.metadata, "authorization")?.strip_prefix("Bearer ")
@@ -146,9 +153,9 @@ impl Caller {
             return Ok(false);
         };
         // An admin may act in another environment than her own.
-        let mut at_home = self.here();
-        at_home.channel.metadata.remove(ENVIRONMENT_KEY);
-        let who = at_home
+        let who = self
+            .here()
+            .at_home()
             .access()
             .who_am_i(v1::WhoAmIRequest::default())
             .await?

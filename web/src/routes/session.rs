@@ -142,7 +142,7 @@ async fn sign_out(Anybody(caller): Anybody) -> Response {
     if caller.is_somebody_else().await.unwrap_or(false) {
         return StatusCode::NO_CONTENT.into_response();
     }
-    (cookie(&caller, "", 0), end_session(&caller).await).into_response()
+    (cookie(&caller, "", 0), end_session(&caller.at_home()).await).into_response()
 }
 
 async fn end_session(caller: &Caller) -> Result<StatusCode, Problem> {
