@@ -142,6 +142,23 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
     expect(desktop.get_by_text("9 found, 1 missing, of 10")).to_be_attached()
 
 
+def test_the_buttons_stay_under_her_finger_when_a_corrected_pack_leaves_the_list(team, phone):
+    team.visit("a", "101", (AISLE, None))
+    open_as_rep(phone, team, "a")
+    phone.get_by_role("heading", name="Products found").click()
+    tap(phone, "Tea our1")
+    expect(phone.get_by_role("button", name="This product is not here")).to_be_visible()
+    # These requests wait until `unroute`.
+    phone.route("**/packs", lambda _: None)
+    tap(phone, "Pack 1")
+    tap(phone, "Not in our catalogue")
+    undo = phone.get_by_role("button", name="Undo")
+    before = undo.bounding_box()["y"]
+    phone.unroute("**/packs")
+    expect(phone.locator("dialog .packs button")).to_have_count(0)
+    assert undo.bounding_box()["y"] == pytest.approx(before, abs=1)
+
+
 def test_the_next_visit_does_not_repeat_a_corrected_mistake_on_real_shelves(
     shelf_cluster: Cluster, environment: str, phone: Page, tmp_path: Path
 ) -> None:
