@@ -110,7 +110,10 @@ impl Estimate {
             .map(|sums| (sums[0] - ratio * sums[1]).powi(2))
             .sum();
         let error = (residuals * count / (count - 1.0)).sqrt() / below;
-        let margin = (t_quantile(count - 1.0) * error).hypot(UNSEEN_ERRORS * squares / (weights * weights));
+        let seen = t_quantile(count - 1.0) * error;
+        let unseen = UNSEEN_ERRORS * squares / (weights * weights);
+        // `f64::hypot` needs glibc 2.35, which Amazon Linux 2023 lacks.
+        let margin = (seen * seen + unseen * unseen).sqrt();
         let value = ratio.clamp(0.0, 1.0);
         Estimate {
             status: Status::Estimated,
