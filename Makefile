@@ -74,6 +74,7 @@ rust:
 setup: rust ## System packages, ONNX Runtime and models; 1 to 2 minutes once, then a second
 	@echo "setup: system packages, ONNX Runtime, models. 1 to 2 minutes the first time, then a second."
 	@bash deploy/setup.sh system
+	@$(ENV) bash deploy/setup.sh rocksdb
 	@bash deploy/setup.sh runtime
 	@bash deploy/setup.sh models
 

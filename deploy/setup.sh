@@ -2,6 +2,7 @@
 # Brings what the project needs onto a Debian or Ubuntu machine. Every part may be run again: what is there stays.
 #
 #   deploy/setup.sh system           packages to build and run; without root, prints the command that installs them
+#   deploy/setup.sh rocksdb          a compiled RocksDB for the demo and the tests; needs micromamba, mamba or conda
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
 #   deploy/setup.sh programs         Chromium, age, faketime and ip, for the tests that need them; as root only
 #   deploy/setup.sh browsers         WebKit, Firefox and their drivers, for make test-browsers
@@ -191,6 +192,43 @@ setup_system() {
   fi
 }
 
+# ---- RocksDB --------------------------------------------------------------------------------------------------------
+
+# conda_create FOLDER PACKAGES…: installs packages from conda-forge. Fails if no program for that is here.
+conda_create() {
+  local conda
+  conda="$(type -P micromamba || type -P mamba || type -P conda)" || return 1
+  rm -rf -- "$1"
+  "$conda" create --quiet --yes --override-channels --channel conda-forge --prefix "$@" >&2
+}
+
+# Lets the quick build link conda-forge's RocksDB, through a file that .config/quick.toml includes. Without that file,
+# cargo compiles RocksDB. What ships never uses this library.
+setup_rocksdb() {
+  local settings="$HERE/.cache/rocksdb.toml" version prefix
+  version="$(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p}' "$HERE/Cargo.lock")"
+  prefix="$CACHE/rocksdb-$version"
+  if [ -n "${ROCKSDB_LIB_DIR:-}${ROCKSDB_COMPILE:-}" ]; then rm -f -- "$settings"; return 0; fi
+  if [ ! -f "$prefix/link/librocksdb.so" ]; then
+    rm -f -- "$settings"
+    if ! conda_create "$prefix" "rocksdb=$version=*_default" patchelf; then
+      say "cargo compiles RocksDB once, in about 11 minutes. To save them, install micromamba and let it reach conda-forge."
+      return 0
+    fi
+    # The linker copies a library's name into each program. With its whole path as name, programs find it by themselves.
+    mkdir "$prefix/link"
+    "$prefix/bin/patchelf" --set-soname "$prefix/lib/librocksdb.so" --output "$prefix/link/part" "$prefix/lib/librocksdb.so"
+    mv -- "$prefix/link/part" "$prefix/link/librocksdb.so"
+  fi
+  mkdir -p "$HERE/.cache"
+  cat >"$settings.$$" <<TOML
+env.ROCKSDB_LIB_DIR = "$prefix/link"
+# With another level, cargo keeps this build apart from the one that ships.
+profile.release.package.librocksdb-sys.opt-level = 0
+TOML
+  mv -f -- "$settings.$$" "$settings"
+}
+
 # ---- Python ---------------------------------------------------------------------------------------------------------
 
 # Creates a Python environment of our own, if there is none: the system's Python may refuse to install packages, or lack
@@ -363,6 +401,7 @@ share_models() {
 
 case "${1:-}" in
   system) setup_system ;;
+  rocksdb) setup_rocksdb ;;
   campaigns) setup_campaigns ;;
   programs) setup_programs ;;
   browsers) setup_browsers ;;
