@@ -11,7 +11,13 @@ use std::process::Command;
 const OBJECT: &str = "condition_variable.o";
 
 pub fn main() {
-    println!("cargo::rerun-if-env-changed=CXX");
+    for name in ["CXX", "ROCKSDB_LIB_DIR", "ROCKSDB_STATIC"] {
+        println!("cargo::rerun-if-env-changed={name}");
+    }
+    // A shared RocksDB finds its own libstdc++, which may be newer. The object would load the system's first.
+    if var_os("ROCKSDB_LIB_DIR").is_some() && var_os("ROCKSDB_STATIC").is_none() {
+        return;
+    }
     let is_native_gnu =
         var("TARGET").is_ok_and(|target| target.ends_with("linux-gnu") && var("HOST") == Ok(target));
     if is_native_gnu && let Some(object) = extract() {
