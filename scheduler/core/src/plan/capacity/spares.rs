@@ -109,7 +109,13 @@ const SLACK_KEPT: u64 = 25;
 pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     let policy = &fleet.control.policy;
     let spares = policy.spares.as_ref()?;
-    let (offers, _) = ranked_offers(now, fleet, &spares.recogniser, &Locality::default());
+    // Running machines use up offers: that of an unmeasured type, of a pool under probe, or of a commitment. If they
+    // counted here, each spare that is bought would change the type, and the next round would buy another.
+    let at_rest = Fleet {
+        units: Vec::new(),
+        ..fleet.clone()
+    };
+    let (offers, _) = ranked_offers(now, &at_rest, &spares.recogniser, &Locality::default());
     let on_demand = || {
         offers
             .iter()

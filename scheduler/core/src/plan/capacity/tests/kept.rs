@@ -108,6 +108,36 @@ fn a_small_burst_gets_a_small_spare() {
 }
 
 #[test]
+fn a_spare_of_an_unmeasured_type_is_bought_once_and_stopped() {
+    let mut fleet = Fleet {
+        market: sizes::wants(0).market,
+        ..keeping(12, 80, 10)
+    };
+    for speeds in Arc::make_mut(&mut fleet.market).speeds.values_mut() {
+        speeds.values_mut().for_each(|speed| speed.max_machines = Some(1));
+    }
+    let first = plan(&fleet);
+    assert_eq!(bought(&first), [(1, Market::OnDemand, vec!["a"])]);
+    let wanted = &first.buy[0].wanted;
+    let pool = wanted.pool(&wanted.choices[0]);
+
+    fleet.units = vec![unit(pool.clone(), later(60))];
+    assert_eq!(bought(&plan(&fleet)), [], "while it boots");
+
+    fleet.units = vec![working(1, pool.clone(), Some(Time(NOW.0 - HOUR)))];
+    let idle = plan(&fleet);
+    assert_eq!((idle.buy.len(), idle.stop.len(), idle.release.len()), (0, 1, 0));
+
+    fleet.units.clear();
+    fleet.stopped = vec![StoppedSpare {
+        pool,
+        ..resting(1, true)
+    }];
+    let stopped = plan(&fleet);
+    assert_eq!((stopped.buy.len(), stopped.release.len()), (0, 0));
+}
+
+#[test]
 fn machines_that_cannot_start_promise_nothing() {
     let mut fleet = keeping(100, 40, 100);
     fleet.needs[0].due = vec![(Some(later(40)), 100)];
