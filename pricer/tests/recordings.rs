@@ -85,6 +85,15 @@ fn every_file_is_read_whole() {
         let seen: std::collections::BTreeSet<_> = all.reported.iter().map(|told| &told.pool).collect();
         assert_eq!((all.reported.len(), seen.len()), (rows, pools), "{name}");
     }
+}
+
+fn shipped_prices() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios/prices")
+}
+
+#[test]
+fn the_lists_that_ship_are_read_whole() {
+    let data = shipped_prices();
     let (_, Parsed::OnDemand(listed)) = read(data.join("ec2-on-demand-linux-2025-03.csv.gz")) else {
         panic!("not a list");
     };
@@ -118,10 +127,7 @@ fn every_capacity_is_read_whole() {
 /// an independent source.
 #[test]
 fn the_catalogue_agrees_with_the_advisor() {
-    let Some(data) = recordings("spot-price") else {
-        return;
-    };
-    let bytes = std::fs::read(data.join("ec2-spot-advisor-linux-2025-07.csv.gz")).unwrap();
+    let bytes = std::fs::read(shipped_prices().join("ec2-spot-advisor-linux-2025-07.csv.gz")).unwrap();
     let text = String::from_utf8(feed::unpack("advisor", bytes).unwrap()).unwrap();
     let catalogue = Catalogue::built_in().unwrap();
     let (mut known, mut unknown) = (0, Vec::new());

@@ -23,14 +23,12 @@ from world import World
 
 pytestmark = pytest.mark.world
 SCRIPT = ROOT / "deploy/aws/smoke.sh"
-DATA = Path(os.environ.get("REBOUND_SHARED_DATA") or ROOT.parent / "shared/data")
 QUOTA = 5
 
 
 @pytest.fixture
 def world(tmp_path, monkeypatch):
-    prices = Path(os.environ.get("REBOUND_EC2_PRICES") or DATA / "spot-price")
-    need("data", prices.is_dir(), "see docs/internals/data.md")
+    prices = Path(os.environ.get("REBOUND_EC2_PRICES") or ROOT / "scenarios/prices")
     need("models", (ROOT / "agent/recognisers/shelf/det.onnx").exists(), "run `make models`")
     monkeypatch.setenv("REBOUND_EC2_PRICES", str(prices))
     with World.enter(tmp_path) as entered:
