@@ -122,6 +122,8 @@ pub enum Command {
     Server(cmd::server::ServerArgs),
     /// Run a worker: starts `rebound-agent`, which has its own options
     Agent(DelegatedArgs),
+    /// See Rebound at work: it buys spot machines in a played cloud, reads shelf photos, and rebounds to on-demand
+    Demo(rebound_dev::command::demo::DemoArgs),
     /// Run a whole cluster on this machine, send a burst of photos through it, and print its figures
     Dev(Box<rebound_dev::command::DevArgs>),
     /// Simulate what buying policies cost (run, compare, sweep, advise, fit, record, replay, policies), and the cluster

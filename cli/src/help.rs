@@ -9,7 +9,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("login", "For everybody with a login"),
     ("user", "For admins"),
     ("worker", "For operators of machines and servers"),
-    ("dev", "For developers and capacity planners"),
+    ("demo", "For developers and capacity planners"),
     ("config", "About this program"),
 ];
 

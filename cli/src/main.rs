@@ -70,6 +70,7 @@ fn run(ctx: &mut Context, command: Command) -> Result<Exit, Failure> {
         Command::Operator(command) => ctx.block_on(cmd::operator::run, command),
         Command::Check(_) => Err(Failure::usage("write the options after the word `check`")),
         Command::Server(args) => cmd::server::run(&args),
+        Command::Demo(args) => ctx.block_on(rebound_dev::command::demo::run, args),
         Command::Dev(args) => ctx.block_on(rebound_dev::command::run, *args),
         Command::Photos(command) => rebound_dev::photos::command::run(ctx, &command),
         Command::Config(command) => cmd::config::run(ctx, &command),

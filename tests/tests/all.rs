@@ -6,6 +6,7 @@ mod bench;
 mod broken_worker;
 mod campaigns;
 mod catalogue;
+mod demo;
 mod deploy;
 mod failover;
 mod galleries;

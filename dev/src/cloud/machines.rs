@@ -37,7 +37,7 @@ impl LocalCloud {
         // Read the time under the lock, so that calls happen in the order of their times.
         let mut inside = self.lock();
         let now = self.clock.now();
-        for (pool, steps) in &self.played.spot {
+        for (pool, steps) in &self.market().spot {
             let behind = steps.partition_point(|step| step.at <= now);
             if let Some(step) = behind.checked_sub(1).and_then(|at| steps.get(at)) {
                 inside.sim.prices.insert(pool.clone(), step.price);
@@ -167,14 +167,14 @@ impl LocalCloud {
     async fn run_machine(self, id: InstanceId, pool: Pool, runs: Time, boots: Time, ended: Arc<Notify>) {
         let mut stop = self.stop.clone();
         let bound = self
-            .played
+            .market()
             .on_demand
             .get(&spot(&pool))
             .copied()
             .unwrap_or(MicroUsd(u64::MAX));
         // When EC2 still auctioned spot machines, it sent an interruption notice once the spot price exceeded the bid,
         // and took the machine back two minutes later.
-        let outbid = self.played.outbid(&pool, bound, runs);
+        let outbid = self.market().outbid(&pool, bound, runs);
         let mut taken_at = outbid.map(|at| Time(at.0.saturating_add(NOTICE)));
         let (mut booted, mut noticed) = (false, false);
         loop {
@@ -278,6 +278,10 @@ impl LocalCloud {
                 .into_iter()
                 .flat_map(|(flag, value)| [flag.to_owned(), value]),
         );
+        if let Some((folder, name)) = &machines.recogniser {
+            args.extend(["--recognisers".to_owned(), folder.display().to_string()]);
+            args.extend(["--recogniser".to_owned(), name.clone()]);
+        }
         if let Some(invitation) = &machines.invitation {
             args.extend(["--invitation".to_owned(), invitation.display().to_string()]);
         }
@@ -332,10 +336,10 @@ impl LocalCloud {
         let mut stop = self.stop.clone();
         let from = self.clock.now();
         let mut all: Vec<(Time, Step)> = Vec::new();
-        for (at, pool, over) in crossings(&self.played, from, self.played.span.1) {
+        for (at, pool, over) in crossings(&self.market(), from, self.market().span.1) {
             all.push((at, Step::Crossing(pool, over)));
         }
-        for (pool, rooms) in &self.played.capacities {
+        for (pool, rooms) in &self.market().capacities {
             // Skip the capacity changes from before the replay's start, except the last one, which is still in force.
             let first = rooms.partition_point(|(at, _)| *at <= from).saturating_sub(1);
             let rooms = &rooms[first..];
@@ -382,7 +386,7 @@ impl LocalCloud {
 
     /// Sets the pool's capacity to `room` machines. Sends interruption notices to the surplus machines, and takes them
     /// back two minutes later.
-    fn set_capacity(&self, pool: &Pool, room: u32) {
+    pub(crate) fn set_capacity(&self, pool: &Pool, room: u32) {
         let mut inside = self.lock();
         inside.sim.capacities.insert(pool.clone(), room);
         let lost = inside.surplus(pool, room);

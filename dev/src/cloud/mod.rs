@@ -13,7 +13,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rebound_core::types::{InstanceId, LaunchId, MicroUsd, Pool, Time};
+use rebound_core::policy::Step;
+use rebound_core::types::{InstanceId, LaunchId, MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::catalogue::Catalogue;
 use rebound_sim::cloud::SimCloud;
 pub use rebound_sim::play::bill::{Cost, by_hour, cost};
@@ -43,8 +44,10 @@ pub struct Machines {
     pub servers: String,
     /// The folder for the agents' data and logs.
     pub dir: PathBuf,
-    /// Median time that one slot takes to recognise a photo, in µs by the market's clock.
+    /// Median time that one slot takes for a photo of `noop`, in µs by the market's clock.
     pub photo_us: u64,
+    /// A real recogniser that the agents run too: the recognisers' folder, and its name.
+    pub recogniser: Option<(PathBuf, String)>,
     /// Shortest and longest time from a machine's state `running` to its agent's start, in µs by the market's clock.
     /// Restarting a stopped machine takes a third of this time.
     pub boot: (u64, u64),
@@ -142,7 +145,7 @@ impl CloudState {
 #[derive(Clone)]
 pub struct LocalCloud {
     pub(crate) state: Arc<Mutex<CloudState>>,
-    pub(crate) played: Arc<SimMarket>,
+    played: watch::Sender<Arc<SimMarket>>,
     pub(crate) machines: Arc<Machines>,
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) clock: MarketClock,
@@ -191,7 +194,7 @@ impl RunningCloud {
                 wanted: Default::default(),
                 peak: (0, 0),
             })),
-            played: Arc::new(market),
+            played: watch::Sender::new(Arc::new(market)),
             machines: Arc::new(machines),
             catalogue: Arc::new(catalogue),
             clock,
@@ -240,8 +243,20 @@ impl LocalCloud {
     }
 
     /// The replayed market.
-    pub fn market(&self) -> &SimMarket {
-        &self.played
+    pub fn market(&self) -> Arc<SimMarket> {
+        self.played.borrow().clone()
+    }
+
+    /// Sets the hourly price of all spot pools from now on, in place of what the market had.
+    pub fn set_spot_price(&self, price: MicroUsd) {
+        // Servers read prices with times in whole seconds.
+        let at = Time(self.clock.now().0.next_multiple_of(SECOND));
+        self.played.send_modify(|market| {
+            for steps in Arc::make_mut(market).spot.values_mut() {
+                steps.retain(|step| step.at < at);
+                steps.push(Step { at, price });
+            }
+        });
     }
 
     /// How many launch calls the cloud has carried out.
@@ -283,13 +298,13 @@ impl LocalCloud {
 
     /// The cost of all machines up to the time `until`.
     pub fn cost(&self, until: Time) -> Cost {
-        cost(&self.lock().sim, &self.played, until)
+        cost(&self.lock().sim, &self.market(), until)
     }
 
     /// What the cloud bills for each recent complete hour; `hours` says how many. Each pair holds the hour, counted
     /// from 1970, and the amount in millionths of USD.
     pub fn bill(&self, hours: u64) -> Vec<(u64, u64)> {
-        by_hour(&self.lock().sim, &self.played, self.clock.now(), hours)
+        by_hour(&self.lock().sim, &self.market(), self.clock.now(), hours)
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, CloudState> {

@@ -128,12 +128,12 @@ async fn as_ec2(cloud: &LocalCloud, request: Request<Incoming>) -> Response<Full
         Err(error) => return text(StatusCode::BAD_REQUEST, &error.to_string()),
     };
     let asked = ec2::fields(&String::from_utf8_lossy(&body));
-    let answered = match ec2::call((&cloud.played, &cloud.catalogue), &region, &asked) {
+    let answered = match ec2::call((&cloud.market(), &cloud.catalogue), &region, &asked) {
         Ok(Some(call)) => match done(cloud, &call).await {
             Ok(outcome) => ec2::answer(&asked, &outcome),
             Err(lost) => return text(StatusCode::SERVICE_UNAVAILABLE, lost),
         },
-        Ok(None) => ec2::describe((&cloud.played, cloud.clock.now()), &region, &asked),
+        Ok(None) => ec2::describe((&cloud.market(), cloud.clock.now()), &region, &asked),
         Err(refusal) => Err(refusal),
     };
     match answered {
@@ -148,7 +148,7 @@ fn prices(cloud: &LocalCloud, query: &str) -> Response<Full<Bytes>> {
         Some(since) => {
             let now = cloud.clock.now();
             let first = now.0.saturating_sub(rebound_pricer::tracker::RECENT_WINDOW);
-            let csv = cloud.played.csv(Time(first.max(since)), now);
+            let csv = cloud.market().csv(Time(first.max(since)), now);
             Response::new(Full::new(csv.into()))
         }
         None => text(StatusCode::BAD_REQUEST, "since: write µs since 1970"),

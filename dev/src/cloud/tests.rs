@@ -99,6 +99,7 @@ async fn running() -> RunningCloud {
         servers: String::new(),
         dir: std::env::temp_dir(),
         photo_us: 1,
+        recogniser: None,
         boot: (3_600 * SECOND, 7_200 * SECOND),
         volume: MicroUsd(0),
     };

@@ -172,6 +172,22 @@ async fn print_progress(mut recorded: watch::Receiver<u64>, all: u64, notes: mps
     }
 }
 
+/// The job with this number in a burst.
+pub(super) fn submission(number: usize, recogniser: &str, photos: Vec<String>) -> Submission {
+    let is_slow = FOR_REPORTS.contains(&recogniser);
+    Submission {
+        spec: JobSpec {
+            name: format!("visit {number}"),
+            recogniser: recogniser.to_owned(),
+            photo_timeout_us: if is_slow { PHOTO_TIMEOUT_US } else { 0 },
+            ..JobSpec::default()
+        },
+        photos,
+        key: Bytes::from(random_key()),
+        trace_id: random_trace_id(),
+    }
+}
+
 async fn all_jobs(
     client: Client,
     recogniser: String,
@@ -183,22 +199,7 @@ async fn all_jobs(
     let progress = Arc::new(progress);
     let mut tasks = JoinSet::new();
     for (number, photos) in photos.chunks(PHOTOS_PER_JOB).enumerate() {
-        let spec = JobSpec {
-            name: format!("visit {}", number + 1),
-            recogniser: recogniser.clone(),
-            photo_timeout_us: if FOR_REPORTS.contains(&recogniser.as_str()) {
-                PHOTO_TIMEOUT_US
-            } else {
-                0
-            },
-            ..JobSpec::default()
-        };
-        let order = Submission {
-            spec,
-            photos: photos.to_vec(),
-            key: Bytes::from(random_key()),
-            trace_id: random_trace_id(),
-        };
+        let order = submission(number + 1, &recogniser, photos.to_vec());
         let (client, room, progress) = (client.clone(), room.clone(), progress.clone());
         tasks.spawn(async move { one_job(&client, order, &room, &progress).await });
     }

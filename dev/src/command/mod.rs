@@ -3,6 +3,7 @@
 
 pub mod audit;
 pub mod burst;
+pub mod demo;
 mod fetch;
 mod figures;
 mod kills;
@@ -28,7 +29,7 @@ use rebound_scheduler::config::{LogConfig, TlsMode};
 
 use self::labels::Labels;
 use crate::local::network::{AGENTS_MAX, Network, TOOLS};
-use crate::local::{DataDir, Layout, LocalCluster, root};
+use crate::local::{DataDir, Layout, LocalCluster, call_failed, root};
 use crate::photos::DEFAULT_QUALITY;
 use crate::photos::render::{RenderOptions, render};
 
@@ -100,7 +101,7 @@ pub struct DevArgs {
     pub no_tls: bool,
     /// Give each server, each worker and this program a network namespace with an IP address of its own, like separate
     /// hosts. Needs root on Linux
-    #[arg(long, conflicts_with_all = ["no_tls", "market"])]
+    #[arg(long, conflicts_with_all = ["no_tls", "market", "web_port", "web_host"])]
     pub hosts: bool,
     /// Folder for the data of all processes; a temporary one by default
     #[arg(long, value_name = "DIR")]
@@ -138,7 +139,7 @@ pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
     let kept = DataDir::open(args.data_dir.as_ref(), "rebound-dev-")?;
     let mut layout = layout(ctx, &args)?;
     let _network = args.hosts.then(|| separate(&mut layout)).transpose()?;
-    let photos = photos(ctx, &args, kept.path())?;
+    let photos = photos(ctx, args.photos.as_deref(), args.burst, kept.path())?;
     let labels = labels(ctx, &args, &photos)?;
     ctx.out.note(&format!(
         "Starting {} and {} with {}; data in {}",
@@ -179,7 +180,11 @@ pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
     let outcome = async {
         let seen = seen?;
         let page = if reports {
-            Some(visit::show(ctx, &cluster.client(), &args.recogniser, kept.path()).await?)
+            let client = cluster.client();
+            let visit = visit::Visit::render(kept.path()).await?;
+            let job = visit.submit(ctx, &client, &args.recogniser).await?;
+            client.wait_for(job).await.map_err(call_failed("watch"))?;
+            Some(visit.show_report(ctx, &client).await?)
         } else {
             None
         };
@@ -433,13 +438,13 @@ fn labels(ctx: &mut Context, args: &DevArgs, photos: &[PathBuf]) -> Result<Optio
 }
 
 /// The paths of the photos to submit: those in the user's folder, or rendered ones.
-fn photos(ctx: &mut Context, args: &DevArgs, data: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let dir = match &args.photos {
-        Some(dir) => dir.clone(),
-        None if args.burst == 0 => return Ok(Vec::new()),
+fn photos(ctx: &mut Context, named: Option<&Path>, burst: u64, data: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let dir = match named {
+        Some(dir) => dir.to_owned(),
+        None if burst == 0 => return Ok(Vec::new()),
         None => {
             let out = data.join("photos");
-            let count = args.burst.clamp(1, RENDERED_MAX) as u32;
+            let count = burst.clamp(1, RENDERED_MAX) as u32;
             ctx.out
                 .note(&format!("Rendering {count} shelves into {}", out.display()));
             let size = RENDERED_SIZE;

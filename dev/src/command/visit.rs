@@ -1,5 +1,5 @@
 //! Renders and submits the photos of a whole store visit, and shows the report that the sales rep gets. `rebound dev`
-//! does this after its burst of photos if the recogniser is `shelf` or `shelf-text`. Start with [`show`].
+//! does this after its burst of photos if the recogniser is `shelf` or `shelf-text`. Start with [`Visit`].
 
 use std::path::{Path, PathBuf};
 
@@ -31,69 +31,84 @@ const ACTIONS_SHOWN: usize = 3;
 /// Longest side of a photo, and of a product's picture, on that page, in pixels.
 const SIDES: (u32, u32) = (1280, 240);
 
-/// Renders a visit, submits its photos, and prints the first few actions that its report gives the sales rep. Returns
-/// the path of the report's HTML page.
-pub async fn show(
-    ctx: &mut Context,
-    client: &Client,
-    recogniser: &str,
-    data: &Path,
-) -> Result<PathBuf, Failure> {
-    let folder = data.join("visit");
-    let options = RenderOptions {
-        out: folder.clone(),
-        count: 1,
-        seed: SEED,
-        width: DEFAULT_WIDTH,
-        height: DEFAULT_HEIGHT,
-        quality: DEFAULT_QUALITY,
-    };
-    let rendered = tokio::task::spawn_blocking(move || render(&options)).await;
-    let rendered = rendered.map_err(|error| Failure::failed(error.to_string()))?;
-    let summary = rendered.map_err(|error| Failure::failed(error.to_string()))?;
-    ctx.out.note(&format!(
-        "A rep visits a store and takes {} of its shelves",
-        counted(summary.photos.photos.into(), "photo")
-    ));
-    let catalogue = pack(&catalogue(ctx, client, &folder).await?);
-    let written = client.write_catalogue(0, catalogue.into(), "{}").await;
-    written.map_err(call_failed("catalogue"))?;
-    let photos = files(&folder.join(VISIT.0), "jpg")?;
-    let label = |key: &str, value: &str| Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    };
-    let order = Submission {
-        spec: JobSpec {
-            name: VISIT.0.to_owned(),
-            recogniser: recogniser.to_owned(),
-            labels: vec![label("store", VISIT.1), label("visit", VISIT.0)],
-            photo_timeout_us: super::PHOTO_TIMEOUT_US,
-            ..JobSpec::default()
-        },
-        photos: photos.iter().map(|path| file_uri(path)).collect(),
-        key: Bytes::from(random_key()),
-        trace_id: random_trace_id(),
-    };
-    let job = submit(client, &order).await.map_err(call_failed("submit"))?.job;
-    client.wait_for(job).await.map_err(call_failed("watch"))?;
-    let reply = client.report(VISIT.0, 0).await.map_err(call_failed("report"))?;
-    let report: Report = serde_json::from_slice(&reply.report)
-        .map_err(|error| Failure::failed(format!("the report cannot be read: {error}")))?;
-    let actions = counted(report.actions.len() as u64, "action");
-    let questions = counted(report.questions.len() as u64, "question");
-    ctx.out
-        .note(&format!("Its report has {actions} and {questions}:"));
-    for action in report.actions.iter().take(ACTIONS_SHOWN) {
-        ctx.out.note(&format!("  {}. {}", action.priority, action.text));
+/// A rendered visit, with the customer's files.
+pub struct Visit {
+    folder: PathBuf,
+    photos: Vec<PathBuf>,
+}
+
+impl Visit {
+    /// Renders the visit into a folder within `data`.
+    pub async fn render(data: &Path) -> Result<Visit, Failure> {
+        let folder = data.join("visit");
+        let options = RenderOptions {
+            out: folder.clone(),
+            count: 1,
+            seed: SEED,
+            width: DEFAULT_WIDTH,
+            height: DEFAULT_HEIGHT,
+            quality: DEFAULT_QUALITY,
+        };
+        let rendered = tokio::task::spawn_blocking(move || render(&options)).await;
+        let rendered = rendered.map_err(|error| Failure::failed(error.to_string()))?;
+        rendered.map_err(|error| Failure::failed(error.to_string()))?;
+        let photos = files(&folder.join(VISIT.0), "jpg")?;
+        Ok(Visit { folder, photos })
     }
-    if let Some(question) = report.questions.first() {
-        ctx.out.note(&format!("  {}", question.text));
+
+    /// The URIs of its photos.
+    pub fn uris(&self) -> Vec<String> {
+        self.photos.iter().map(|path| file_uri(path)).collect()
     }
-    keep(&page::render_with(
-        &report,
-        &images(client, &report, &photos).await?,
-    ))
+
+    /// Imports the catalogue and submits the photos. Returns the id of their job.
+    pub async fn submit(&self, ctx: &mut Context, client: &Client, recogniser: &str) -> Result<u64, Failure> {
+        ctx.out.note(&format!(
+            "A rep visits a store and takes {} of its shelves",
+            counted(self.photos.len() as u64, "photo")
+        ));
+        let catalogue = pack(&catalogue(ctx, client, &self.folder).await?);
+        let written = client.write_catalogue(0, catalogue.into(), "{}").await;
+        written.map_err(call_failed("catalogue"))?;
+        let label = |key: &str, value: &str| Label {
+            key: key.to_owned(),
+            value: value.to_owned(),
+        };
+        let order = Submission {
+            spec: JobSpec {
+                name: VISIT.0.to_owned(),
+                recogniser: recogniser.to_owned(),
+                labels: vec![label("store", VISIT.1), label("visit", VISIT.0)],
+                photo_timeout_us: super::PHOTO_TIMEOUT_US,
+                ..JobSpec::default()
+            },
+            photos: self.uris(),
+            key: Bytes::from(random_key()),
+            trace_id: random_trace_id(),
+        };
+        Ok(submit(client, &order).await.map_err(call_failed("submit"))?.job)
+    }
+
+    /// Prints the first few actions of the report, once the job has ended. Returns the path of the report's HTML page.
+    pub async fn show_report(&self, ctx: &mut Context, client: &Client) -> Result<PathBuf, Failure> {
+        let reply = client.report(VISIT.0, 0).await.map_err(call_failed("report"))?;
+        let report: Report = serde_json::from_slice(&reply.report)
+            .map_err(|error| Failure::failed(format!("the report cannot be read: {error}")))?;
+        let actions = counted(report.actions.len() as u64, "action");
+        let questions = counted(report.questions.len() as u64, "question");
+        ctx.out
+            .note(&format!("The visit's report has {actions} and {questions}:"));
+        for action in report.actions.iter().take(ACTIONS_SHOWN) {
+            ctx.out.note(&format!("  {}. {}", action.priority, action.text));
+        }
+        if let Some(question) = report.questions.first() {
+            ctx.out.note(&format!("  {}", question.text));
+        }
+        keep(&page::render_with(
+            &report,
+            &images(client, &report, &self.photos).await?,
+        ))
+    }
 }
 
 /// Reads the customer's files and uploads the products' pictures, as `rebound catalogue import` does.

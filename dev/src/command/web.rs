@@ -24,16 +24,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug, Args)]
 pub struct WebArgs {
     /// Port of the HTTP API and the pages; a free one by default
-    #[arg(long, value_name = "PORT", conflicts_with = "hosts")]
+    #[arg(long, value_name = "PORT")]
     pub web_port: Option<u16>,
     /// Address of the HTTP API and the pages. For a real phone, name this machine's address in your network; nothing is
     /// encrypted there
-    #[arg(
-        long,
-        value_name = "IP",
-        default_value = "127.0.0.1",
-        conflicts_with = "hosts"
-    )]
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     pub web_host: IpAddr,
 }
 

@@ -60,7 +60,7 @@ const LASTING: u64 = 30 * 60 * SECOND;
 /// Interval for polling the cluster's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of machines whose agents can join during one run.
-const MACHINES_MAX: u32 = 1_000_000;
+pub(super) const MACHINES_MAX: u32 = 1_000_000;
 
 /// Runs `rebound dev --market`.
 pub async fn run(ctx: &mut Context, args: &DevArgs, path: &Path) -> Result<Exit, Failure> {
@@ -157,6 +157,8 @@ async fn play(
     let known = crossings(&played, from, until);
     let catalogue = Catalogue::built_in().map_err(|error| Failure::failed(error.to_string()))?;
     let takes = photo_resources(&catalogue, &played);
+    let speeds = speeds_table(&played, |_| asked.photo);
+    let speeds = speeds.map_err(|error| Failure::usage(error.to_string()).at("--pools"))?;
     let layout = Layout {
         cluster: "market".into(),
         servers: args.servers,
@@ -176,7 +178,10 @@ async fn play(
                 }
             }
         },
-        market: files(&played, asked.photo, own, dir)?,
+        market: MarketConfig {
+            pools: own.pools.clone(),
+            ..files(&played, &speeds, dir)?
+        },
         clock: Some(clock.config()),
         tls: tls(args),
         web: true,
@@ -192,6 +197,7 @@ async fn play(
         servers: cluster.addresses().join(","),
         dir: dir.to_owned(),
         photo_us: asked.photo,
+        recogniser: None,
         boot: BOOT,
         volume: terms.volume,
     };
@@ -275,7 +281,7 @@ async fn play(
         .iter()
         .filter(|id| !story.machines.contains_key(id))
         .count() as u64;
-    let simulate = || simulated_usd(args, (asked, policy), cloud.market(), (from, until));
+    let simulate = || simulated_usd(args, (asked, policy), &cloud.market(), (from, until));
     let figures = figures::Figures {
         simulated_usd: (not_acted.is_none() && !args.keep).then(simulate).flatten(),
         from: time(from.0),
@@ -318,7 +324,7 @@ async fn play(
         findings: findings(&audit),
         decisions: story.decisions,
         timeline: cloud.timeline(),
-        prices: figures::Prices::of(cloud.market(), (from, clock.now())),
+        prices: figures::Prices::of(&cloud.market(), (from, clock.now())),
         bill: cost,
     };
     figures::show(ctx, &figures)?;
@@ -344,24 +350,20 @@ fn findings(audit: &Audit) -> Vec<String> {
 
 /// Writes the files that the servers read about the market: on-demand prices, and how fast each instance type processes
 /// the run's photos.
-fn files(market: &SimMarket, photo: u64, own: &MarketArgs, dir: &Path) -> Result<MarketConfig, Failure> {
+pub(super) fn files(market: &SimMarket, speeds: &str, dir: &Path) -> Result<MarketConfig, Failure> {
     let (on_demand, throughput) = (dir.join("on-demand.csv"), dir.join("throughput.csv"));
-    let speeds =
-        speeds_table(market, |_| photo).map_err(|error| Failure::usage(error.to_string()).at("--pools"))?;
     let line = |(pool, price): (&Pool, &MicroUsd)| {
         format!("{},{},{:.6}\n", pool.instance_type, pool.region, price.dollars())
     };
     let mut prices = "instance_type,region,usd_per_hour\n".to_owned();
     prices.extend(market.on_demand.iter().map(line).collect::<BTreeSet<_>>());
-    for (path, text) in [(&on_demand, &prices), (&throughput, &speeds)] {
+    for (path, text) in [(&on_demand, prices.as_str()), (&throughput, speeds)] {
         std::fs::write(path, text)
             .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;
     }
     Ok(MarketConfig {
         files: vec![on_demand],
         throughput: Some(throughput),
-        limits: None,
-        pools: own.pools.clone(),
         ..MarketConfig::default()
     })
 }
@@ -426,7 +428,7 @@ async fn ledger_is_settled(cluster: &LocalCluster) -> bool {
 }
 
 /// Waits until all servers have applied the same log entries and none are pending.
-async fn await_same_index(cluster: &mut LocalCluster) -> Result<(), Failure> {
+pub(super) async fn await_same_index(cluster: &mut LocalCluster) -> Result<(), Failure> {
     let until = Instant::now() + QUIET_WITHIN;
     loop {
         let statuses = cluster.statuses().await;
