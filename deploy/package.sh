@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Makes an archive with ONNX Runtime, the recognisers, systemd units, completion scripts, manual pages, and all programs
-# except rebound-trials. If dpkg-deb is installed, also makes a package for Debian and Ubuntu. Most files are in the
+# Makes an archive with ONNX Runtime, the recognisers, scenarios, systemd units, completion scripts, manual pages,
+# licences, and all programs except rebound-trials.
+# If dpkg-deb is installed, also makes a package for Debian and Ubuntu. Most files are in the
 # folder /opt/rebound. The programs' symbols go into an archive of their own. Each output gets a file with its checksum.
 #
 #   deploy/package.sh [--for-tests] [--worker MACHINE] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER
@@ -111,6 +112,12 @@ mkdir -p "$own/licenses"
 install -m 0644 "$HERE"/LICENSE-* "$own/licenses/"
 install -m 0644 "$runtime/LICENSE" "$own/licenses/LICENSE-onnxruntime"
 install -m 0644 "$runtime/ThirdPartyNotices.txt" "$own/licenses/NOTICES-onnxruntime.txt"
+packages=(rebound-agent)
+$for_worker || packages+=(rebound rebound-{ec2,pricer,sim}-program)
+python3 "$HERE/deploy/licences.py" "$machine" "${packages[@]}" >"$own/licenses/NOTICES-crates.txt"
+# Rust's standard library is in each program too. rustup installs its notices.
+notices="$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html"
+if [ -f "$notices" ]; then install -m 0644 "$notices" "$own/licenses/NOTICES-rust.html"; fi
 if $for_worker; then
   install -D -m 0644 -t "$root/usr/lib/systemd/system" "$HERE/deploy/systemd/rebound-agent.service"
   archives worker-rebound
@@ -122,6 +129,11 @@ install -m 0755 "$HERE/deploy/aws/lend_keys.py" "$own/lend-keys"
 install -m 0644 "$HERE/deploy/aws/amazon-identity.pem" "$own/"
 install -m 0644 "${AGE_LICENSE:-/usr/share/doc/age/copyright}" "$own/licenses/LICENSE-age"
 install -D -m 0644 -t "$own/monitoring" "$HERE"/deploy/monitoring/*
+install -D -m 0644 -t "$own/licenses/fonts" "$HERE"/dev/assets/fonts/{LICENSE-*,README.md}
+# Scenarios that name a recording outside the project could not be played.
+while read -r file; do
+  install -D -m 0644 "$HERE/$file" "$own/$file"
+done < <(cd "$HERE" && grep -RLF --include='*.'{toml,csv,gz,md} '"../../' scenarios policies)
 # Alerts link to the manual.
 python3 "$HERE/deploy/manual.py" "$own/docs"
 for licence in "$HERE"/web/pages/vendor/*.LICENSE; do

@@ -37,6 +37,32 @@ def test_only_what_that_system_has_passes(tmp_path, library, version, fault):
     assert (done.returncode, fault in done.stderr) == (1 if fault else 0, True), done.stderr
 
 
+@pytest.mark.parametrize("program", ["rebound", "rebound-agent", "rebound-ec2", "rebound-pricer", "rebound-sim"])
+def test_the_built_programs_would_run_on_that_system(program):
+    # A newer C library gives the same source newer symbols.
+    need("debian-12", platform.libc_ver() == ("glibc", "2.36"), "build on Debian 12, as releases are")
+    done = subprocess.run(
+        ["bash", ROOT / "deploy/check-symbols.sh", PROGRAMS / program], capture_output=True, text=True
+    )
+    faults = done.stderr.splitlines()
+    assert done.returncode == bool(faults)
+    # Only the quick build may link a shared RocksDB.
+    assert [fault for fault in faults if not fault.endswith("/librocksdb.so")] == []
+
+
+def test_the_licences_are_those_of_the_crates_in_a_program():
+    def notices(package):
+        return subprocess.check_output(
+            [sys.executable, ROOT / "deploy/licences.py", platform.machine(), package], text=True
+        )
+
+    server, worker = notices("rebound"), notices("rebound-agent")
+    assert "rocksdb/LICENSE.leveldb" in server and "The LevelDB Authors" in server
+    assert re.search(r"^raft-proto .*: standard text$", server, re.MULTILINE)
+    assert "\ntokio " in worker and "rocksdb" not in worker
+    assert "\nproptest " not in server
+
+
 def test_the_installed_manual_has_no_dead_link(tmp_path):
     subprocess.run([sys.executable, ROOT / "deploy/manual.py", tmp_path], check=True)
     targets = {
@@ -51,7 +77,10 @@ def test_the_installed_manual_has_no_dead_link(tmp_path):
 @pytest.mark.parametrize("kind", [[], ["--worker", platform.machine()]], ids=["whole", "worker"])
 def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path, kind):
     """Packs a clone in which programs and models are stand-ins."""
-    for path in [*ROOT.glob("LICENSE-*"), ROOT / "Cargo.toml", ROOT / "deploy", ROOT / "web"]:
+    for path in [
+        *ROOT.glob("LICENSE-*"),
+        *(ROOT / name for name in "Cargo.toml deploy dev policies scenarios web".split()),
+    ]:
         (tmp_path / path.name).symlink_to(path)
     for name in ("shelf", "shelf-large"):
         folder = tmp_path / "agent/recognisers" / name
