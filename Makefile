@@ -22,16 +22,21 @@ KILLS ?= 100
 IMAGES ?= 200
 IMAGES_ALL ?= 50
 SECONDS_EACH ?= 300
+PAUSES ?= 40
+AGENT_PAUSES ?= 10
+FILLS ?= 10
+JUMP_SECONDS ?= 60
 MINUTES ?= 120
 BENCH_SECONDS ?= 120
 OVERLOAD_SECONDS ?= 300
 CAMPAIGN_FLAGS ?=
-DEMO_FLAGS ?= --recogniser shelf --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
+# With options here, `make demo` runs `rebound dev` with them.
+DEMO_FLAGS ?=
 PYTEST_FLAGS ?=
 # The architectures for which `make package` makes a worker's archive.
 WORKERS ?= x86_64 aarch64
 # docs/internals/data.md says where the files in ../shared/data come from.
-PHOTOS ?= ../shared/data/photos/grocery-store
+PHOTOS ?= $(or $(wildcard ../shared/data/photos/grocery-store),agent/assets/shelves)
 # Photos of real shelves and the pictures of their products, for benchmarks.
 SHELF_PHOTOS ?= ../shared/data/shelves/crisps/photos
 SHELF_PICTURES ?= ../shared/data/shelves/crisps/packshots
@@ -53,14 +58,16 @@ DEMO := -p rebound -p rebound-agent
 ENV := if [ -f ../shared/tools/env.sh ]; then REBOUND_QUIET=1 source ../shared/tools/env.sh; fi;
 REBOUND := "$${CARGO_TARGET_DIR:-target}/release/rebound"
 PYTEST := "$$(bash deploy/setup.sh python --web | tail -n 1)" -m pytest
+# Runs the long tests in Rust that the rest of the line names, one after another.
+LONG := bash tests/nextest.sh $(CARGO_FLAGS) --workspace --tests --profile long --run-ignored all --no-capture
 PACKAGE_DIR := $$(realpath -m "$${CARGO_TARGET_DIR:-target}")/package
 PACK := bash deploy/package.sh $(if $(WITH),--with agent/recognisers/$(WITH))
 
 .PHONY: help
 help: ## What can be made (this list)
-	@echo "Rebound: photo recognition in bursts, on three replicas that survive their leader."
+	@echo "Rebound: runs a model on bursts of photos, on the cheapest EC2 machines that meet the deadline."
 	@echo
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: rust
 rust:
@@ -102,11 +109,10 @@ quick: setup ## All programs as the tests use them: compiled sooner, and slower
 	@$(ENV) cargo build $(CARGO_FLAGS) --workspace --bins
 
 .PHONY: demo
-demo: setup ## Photos through three servers and two workers, the leader and a worker killed midway; the README has the times
-	@echo "demo: compiles rebound and rebound-agent (about a quarter of an hour the first time, 11 minutes more where RocksDB must be compiled too),"
-	@echo "      then rebound dev $(DEMO_FLAGS): a burst of shelf photos; the leader and a worker are killed on the way."
+demo: setup ## A cluster buys spot machines in a played cloud, reads shelf photos, and rebounds to on-demand; the README has the times
+	@echo "demo: compiles rebound and rebound-agent, in about a quarter of an hour the first time. Then it runs them."
 	@$(ENV) cargo build $(CARGO_FLAGS) $(DEMO) --bins
-	@$(ENV) $(REBOUND) dev $(DEMO_FLAGS)
+	@$(ENV) $(REBOUND) $(if $(DEMO_FLAGS),dev $(DEMO_FLAGS),demo)
 
 .PHONY: test-tools
 test-tools: setup
@@ -135,11 +141,11 @@ test-extra: test-build ## What CI adds to make test: 60 seeds, short benchmarks 
 
 .PHONY: test-rust
 test-rust: test-build ## The tests in Rust alone; ONLY=name chooses some
-	@$(ENV) cargo nextest run $(CARGO_FLAGS) --workspace --tests $(ONLY)
+	@$(ENV) bash tests/nextest.sh $(CARGO_FLAGS) --workspace --tests $(ONLY)
 
 .PHONY: test-large
 test-large: test-build ## Fetches the recogniser shelf-large (1.5 GB) into a temporary folder, and tries it on a real photo
-	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-agent -p rebound-client --test all shelf_large -- --ignored
+	@$(ENV) $(LONG) shelf_large_is_converted
 
 .PHONY: test-aws
 test-aws: test-tools quick ## deploy/aws on an imitated AWS, from the first apply to the destroy, with machines in namespaces; as root
@@ -174,15 +180,15 @@ openapi: quick ## Writes docs/openapi.json anew from the routes, and from it the
 	@$(ENV) $(PYTEST) -q tests/web/test_client.py -k types --write-openapi
 
 .PHONY: test-long
-test-long: test-tools quick ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 8 minutes
+test-long: test-build ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 8 minutes
 	@echo "test-long: markets on real processes, servers that stand still, clocks that jump, overload. About 8 minutes."
-	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-tests --test all long:: -- --ignored --test-threads 1 --nocapture
+	@$(ENV) $(LONG) -E 'test(/^long::/)'
 	@$(ENV) REBOUND_API_EXAMPLES=20 $(PYTEST) tests/web/test_schema.py
 
 .PHONY: package
 package: setup ## A .deb and a .tar.gz with all that a machine needs, and a small archive for each of WORKERS, in target/package; built anew, so that it can be repeated; WITH=shelf-large adds that recogniser
 	@echo "package: compiles all programs apart from other builds, and packs them."
-	@command -v age >/dev/null || { echo "package: the archive contains age; install it first (apt install age)" >&2; exit 1; }
+	@bash deploy/setup.sh program age
 	@[[ "$(WITH)" =~ ^(shelf-large)?$$ ]] || { echo "package: WITH can only be shelf-large" >&2; exit 1; }
 	@for machine in $(WORKERS); do [ $$machine = "$$(uname -m)" ] || bash deploy/setup.sh cross $$machine >/dev/null || exit 1; done
 	@$(ENV) target="$(PACKAGE_DIR)"; \
@@ -190,6 +196,11 @@ package: setup ## A .deb and a .tar.gz with all that a machine needs, and a smal
 		$(if $(WITH),"$$target/release/rebound-agent" fetch $(WITH) --recognisers agent/recognisers $(if $(FROM),--from "$(FROM)") &&) \
 		$(PACK) "$$target/release" "$${OUT:-$$target}"
 	@$(if $(WORKERS),$(MAKE) $(WORKERS:%=worker-%))
+
+.PHONY: test-package
+test-package: package ## Installs the .deb on a new Debian without sources, and runs the demo and the README's scenario there; as root
+	@bash deploy/setup.sh program mmdebstrap
+	@$(ENV) bash tests/installed.sh "$${OUT:-$(PACKAGE_DIR)}"
 
 .PHONY: worker-x86_64 worker-aarch64
 worker-x86_64 worker-aarch64: worker-%: setup
@@ -232,7 +243,7 @@ lint-python:
 	@bash deploy/setup.sh python --web >/dev/null
 	@bash deploy/setup.sh python --moto >/dev/null
 	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd agent/train; \
-	for folder in . ../../{tests/old-data,tests/web,tests/aws,deploy/aws,deploy/manual.py,clients/python}; do \
+	for folder in . ../../{tests/old-data,tests/web,tests/aws,deploy/aws,deploy/{licences,manual}.py,clients/python}; do \
 		"$$python" -m ruff format --config pyproject.toml --check --quiet $$folder; \
 		"$$python" -m ruff check --config pyproject.toml --quiet $$folder; "$$python" -m mypy $$folder; \
 	done
@@ -242,10 +253,12 @@ lint-pages:
 	@npm run --silent lint
 
 .PHONY: deny
-deny: rust ## Dependencies: licences, sources, doubles, each exception with its reason; 10 minutes once for cargo-deny, then seconds
-	@echo "deny: cargo deny check bans licenses sources. Compiles cargo-deny once, about 10 minutes; then seconds."
-	@cargo deny --version >/dev/null 2>&1 || { $(ENV) cargo install cargo-deny --locked --target-dir "$${CARGO_TARGET_DIR:-target}/deny"; }
-	@cargo deny --locked check bans licenses sources
+deny: rust ## Dependencies: licences, sources, doubles, each exception with its reason; seconds, and 10 minutes once without micromamba
+	@deny="$$(bash deploy/setup.sh deny)" && "$$deny" --locked check bans licenses sources
+
+.PHONY: release-check
+release-check: ## All checks that are too long for CI; some hours, as root; resumes where it stopped; ONLY="aws planted" chooses some
+	@$(ENV) bash tests/release-check.sh $(ONLY)
 
 .PHONY: fuzz
 fuzz: quick ## The whole system in simulation, SEEDS=100 fresh seeds of faults, or from FIRST on; a few seconds a seed
@@ -263,14 +276,14 @@ fuzz-backups: setup ## One object of the file store or the backups is removed, d
 	@$(ENV) FIRST=$(FIRST) SEEDS=$(SEEDS) cargo test $(CARGO_FLAGS) -p rebound-visits --lib visits_come_through_any_one_mishap -- --nocapture
 
 .PHONY: planted
-planted: setup ## Builds with bugs on purpose, each of which the simulator or tests must find; 15 to 30 minutes
+planted: setup tools ## Builds with bugs on purpose, each of which the simulator or tests must find; 15 to 30 minutes
 	@echo "planted: builds with planted bugs, apart from the good binaries, and hunts each, 200 seeds at most. 15 to 30 minutes."
 	@$(ENV) bash tests/planted/hunt.sh
 
 .PHONY: weeks
-weeks: quick ## A wave on each weekday of four simulated weeks, with and without foresight; half a minute
+weeks: test-build ## A wave on each weekday of four simulated weeks, with and without foresight; half a minute
 	@echo "weeks: four simulated weeks of morning waves, cold and with foresight. Half a minute."
-	@$(ENV) cargo test $(CARGO_FLAGS) --workspace --lib each_morning -- --include-ignored --nocapture
+	@$(ENV) $(LONG) each_morning
 
 .PHONY: tables
 tables: build ## Policies on nine scenarios, and ours without its parts: docs/reference/TABLES.md; half an hour
@@ -283,10 +296,9 @@ deadlines: build ## All policies with five deadlines on three scenarios, with ca
 	@$(ENV) python3 scenarios/deadlines.py $(REBOUND)
 
 .PHONY: queue
-queue: quick ## A hundred thousand messages of a queue, some twice and out of order, the leader killed midway; the same through moto; a quarter of an hour
+queue: test-build ## A hundred thousand messages of a queue, some twice and out of order, the leader killed midway; the same through moto; a quarter of an hour
 	@echo "queue: a hundred thousand messages of photos; a minute, and a quarter of an hour through moto."
-	@bash deploy/setup.sh python --moto || echo "What moto answers for will be skipped."
-	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-tests --test all hundred_thousand -- --ignored --nocapture --test-threads 1
+	@$(ENV) $(LONG) a_hundred_thousand_messages
 
 .PHONY: mutants
 mutants: rust ## SAMPLE=300 small changes of the core (PARTS=4 PART=1: a quarter), or those of DIFF=main: do the tests notice? About two hours; can be stopped
@@ -322,19 +334,19 @@ partitions: build tools ## The network breaks in 7 ways, SECONDS_EACH=300 each; 
 	@$(ENV) $(REBOUND) campaign network --seconds $(SECONDS_EACH) --rate 20 --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: pauses
-pauses: build ## Servers stand still (SIGSTOP) 40 times for 0.1 to 30 s, agents 10 times beyond their lease; about 9 minutes
-	@echo "pauses: servers stand still 40 times for 0.1 to 30 seconds, agents 10 times beyond their lease. About 9 minutes."
-	@$(ENV) $(REBOUND) campaign pause --seed $(SEED) $(CAMPAIGN_FLAGS)
+pauses: build ## Servers stand still (SIGSTOP) PAUSES=40 times for 0.1 to 30 s, agents AGENT_PAUSES=10 times beyond their lease; about 9 minutes
+	@echo "pauses: servers stand still $(PAUSES) times for 0.1 to 30 seconds, agents $(AGENT_PAUSES) times beyond their lease."
+	@$(ENV) $(REBOUND) campaign pause --pauses $(PAUSES) --agent-pauses $(AGENT_PAUSES) --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: disk-full
-disk-full: build tools ## A server's disk fills up 10 times; as root; about 4 minutes
-	@echo "disk-full: a server's disk fills up 10 times. About 4 minutes. Needs root."
-	@$(ENV) $(REBOUND) campaign disk-full --seed $(SEED) $(CAMPAIGN_FLAGS)
+disk-full: build tools ## A server's disk fills up FILLS=10 times; as root; about 4 minutes
+	@echo "disk-full: a server's disk fills up $(FILLS) times. Needs root."
+	@$(ENV) $(REBOUND) campaign disk-full --times $(FILLS) --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: clock
 clock: build tools ## A server's clock jumps by an hour, both ways, leading and following; with faketime; about 5 minutes
-	@echo "clock: one server's clock jumps four times, a minute each. About 5 minutes. Needs libfaketime."
-	@$(ENV) $(REBOUND) campaign clock --seed $(SEED) $(CAMPAIGN_FLAGS)
+	@echo "clock: one server's clock jumps four times, for $(JUMP_SECONDS) seconds each. Needs libfaketime."
+	@$(ENV) $(REBOUND) campaign clock --seconds $(JUMP_SECONDS) --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: overload
 overload: build ## Ten times what the cluster can do, OVERLOAD_SECONDS=300, with grocery81 on a photo of PHOTOS=DIR; as root; 8 minutes

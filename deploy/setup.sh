@@ -4,9 +4,11 @@
 #   deploy/setup.sh system           packages to build and run; without root, prints the command that installs them
 #   deploy/setup.sh rocksdb          a compiled RocksDB for the demo and the tests; needs micromamba, mamba or conda
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
-#   deploy/setup.sh programs         Chromium, age, faketime and ip, for the tests that need them; as root only
+#   deploy/setup.sh programs         Chromium, age and those tools, for the tests that need them; as root only
+#   deploy/setup.sh program NAME     one program, from the package of the same name
 #   deploy/setup.sh browsers         WebKit, Firefox and their drivers, for make test-browsers
 #   deploy/setup.sh nextest          cargo-nextest, which runs the tests of Rust
+#   deploy/setup.sh deny             cargo-deny, which checks the dependencies
 #   deploy/setup.sh monitoring       Prometheus, promtool, grpcurl and a parser of Nagios' output, for their tests
 #   deploy/setup.sh s3               SeaweedFS, a real S3 server, for the tests of uploads; needs micromamba
 #   deploy/setup.sh terraform        OpenTofu, its provider for AWS, tflint and checkov, for tests/aws; needs micromamba
@@ -99,18 +101,19 @@ setup_campaigns() {
   install_packages "${missing[@]}"
 }
 
-# Installs programs that only some tests need: Chromium for reports, age and zstd for backups, faketime for old
-# logins, openssl for certificates, ip for separate hosts. Does nothing without root or apt-get. Without the programs,
+# Installs programs that only some tests need: Chromium for reports, age and zstd for backups, openssl for
+# certificates, and the tools of the campaigns. Does nothing without root or apt-get. Without the programs,
 # these tests are skipped.
 setup_programs() {
   if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then return 0; fi
-  local missing=()
+  local missing
+  mapfile -t missing < <(missing_tools)
   command -v chromium >/dev/null || missing+=(chromium)
+  # Tests of the pages take much less time with it. Ubuntu has no such package.
+  if grep -qx ID=debian /etc/os-release && ! command -v chromium-headless-shell >/dev/null; then missing+=(chromium-headless-shell); fi
   command -v age >/dev/null || missing+=(age)
   command -v zstd >/dev/null || missing+=(zstd)
-  command -v faketime >/dev/null || missing+=(faketime)
   command -v openssl >/dev/null || missing+=(openssl)
-  command -v ip >/dev/null || missing+=(iproute2)
   install_packages "${missing[@]}"
 }
 
@@ -181,6 +184,14 @@ setup_nextest() {
   say "compiling cargo-nextest (some minutes, once); https://nexte.st has it ready-made"
   # It only starts other programs, so it needs no optimisation.
   env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=false cargo install --locked --debug cargo-nextest@0.9.143
+}
+
+# Prints the program's path.
+setup_deny() {
+  if type -P cargo-deny; then return 0; fi
+  [ -x "$CACHE/deny/bin/cargo-deny" ] || conda_create "$CACHE/deny" cargo-deny ||
+    env -u CARGO_TARGET_DIR cargo install --locked --root "$CACHE/deny" cargo-deny
+  echo "$CACHE/deny/bin/cargo-deny"
 }
 
 setup_system() {
@@ -404,8 +415,10 @@ case "${1:-}" in
   rocksdb) setup_rocksdb ;;
   campaigns) setup_campaigns ;;
   programs) setup_programs ;;
+  program) command -v "$2" >/dev/null || install_packages "$2" ;;
   browsers) setup_browsers ;;
   nextest) setup_nextest ;;
+  deny) setup_deny ;;
   monitoring) setup_monitoring ;;
   s3) setup_s3 ;;
   terraform) setup_terraform ;;

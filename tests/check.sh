@@ -44,5 +44,5 @@ if [ -n "${packages[rebound-core]:-}" ]; then
   selected+=(-p rebound-world) targets+=(--test all)
   tests+=" | (package(=rebound-core) & test(scripts)) | test(six_seeds)"
 fi
-cargo nextest run "$@" "${selected[@]}" "${targets[@]}" --status-level slow -E "$tests"
+bash tests/nextest.sh "$@" "${selected[@]}" "${targets[@]}" -E "$tests"
 echo "check: passed in $SECONDS s"

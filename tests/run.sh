@@ -11,13 +11,16 @@ pytest_flags=("${@:3}")
 python="$(bash deploy/setup.sh python --web | tail -n 1)"
 work="$(mktemp -d)"
 status=0
-export REBOUND_SKIPPED="$work/skipped"
 trap 'rm -rf -- "$work"' EXIT
 
-# part COMMAND…: runs a part of the tests, and notes its failure.
-part() { "$@" || { status=1; echo "  $*" >>"$work/failed"; }; }
+# part COMMAND…: runs a part of the tests, and notes its time and its failure.
+part() {
+  local began=$SECONDS
+  "$@" | tee -a "$work/output" || { status=1; echo "  $*" >>"$work/failed"; }
+  echo "  $((SECONDS - began)) $*" >>"$work/times"
+}
 # --tests leaves out the examples, which have no tests. `make lint` checks that they compile.
-nextest() { cargo nextest run "${cargo_flags[@]}" --workspace --tests --status-level slow "$@"; }
+nextest() { bash tests/nextest.sh "${cargo_flags[@]}" --workspace --tests "$@"; }
 pytest() { "$python" -m pytest "$@" "${pytest_flags[@]}"; }
 
 times=target/nextest/default/junit.xml
@@ -40,14 +43,12 @@ if [ -f "$times" ]; then
   sed -nE 's/.*<testcase name="([^"]*)" classname="([^"]*)".* time="([0-9]+)[.0-9]*".*/  \3 \2 \1/p' "$times" | sort -rn | sed -n 1,20p
 fi
 
-if [ -s "$REBOUND_SKIPPED" ]; then
-  printf '\nThese tests count as passed, but skipped some or all of their checks. REBOUND_REQUIRE=all makes them fail.\n'
-  LC_ALL=C sort -u "$REBOUND_SKIPPED" | awk -F '\t' '$1 != reason { reason = $1; print "  " reason } { print "      " $2 }'
-elif [ "$status" = 0 ]; then
-  printf '\nNo test in Rust was skipped for lack of data, rights or programs.\n'
+printf '\nThe parts, in seconds:\n%s\n' "$(cat "$work/times")"
+if skipped="$(grep '^SKIPPED ' "$work/output")"; then
+  printf '\nThis machine lacks what these tests need. REBOUND_REQUIRE=all makes them fail.\n%s\n' "$skipped"
 fi
 if [ "$status" != 0 ]; then
   printf '\nThese parts FAILED:\n%s\n' "$(cat "$work/failed")"
   exit 1
 fi
-echo "All passed in $SECONDS s."
+echo "No test failed, in $SECONDS s."

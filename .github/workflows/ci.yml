@@ -16,7 +16,10 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     # Debian 12 as root, so that .ci/run can install what it needs.
-    container: rust:1.95.0-bookworm
+    container:
+      image: rust:1.95.0-bookworm
+      # The tests of partitions and disks make namespaces, packet rules and loop devices.
+      options: --privileged
     timeout-minutes: 120
     env:
       # The image's toolchain, in place of the newest `stable`. Keep both equal to `rust-version` in Cargo.toml.

@@ -26,7 +26,6 @@ jobs:
           persist-credentials: false
       - name: The tag must name the version in Cargo.toml
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - run: apt-get update && apt-get install -y --no-install-recommends age
       # Each runner makes the worker's archive for its own architecture.
       - run: make package OUT=target/dist WORKERS="$(uname -m)"
       - name: Try the package without the sources and downloads
@@ -34,7 +33,8 @@ jobs:
           apt-get install -y ./target/dist/*.deb
           make clean-data
           cd /tmp
-          rebound dev --recogniser shelf --burst 6
+          rebound demo
+          rebound sim run /opt/rebound/scenarios/eu-west-1-2025.toml
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}

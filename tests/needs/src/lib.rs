@@ -1,8 +1,9 @@
 //! The one way to skip a test on a machine that lacks what the test needs. Start with [`Need`].
 //!
 //! Rust counts a test that returns early as passed, and test runners hide what it printed. So each skip is also
-//! appended to the file that `REBOUND_SKIPPED` names, which `make test` prints at its end. `REBOUND_REQUIRE` turns
-//! skips into failures: it holds `all`, or [names of needs](Need::name) with commas between them.
+//! appended to the file that `REBOUND_SKIPPED` names, by which `tests/nextest.sh` corrects the count.
+//! `REBOUND_REQUIRE` turns skips into failures: it holds `all`, or [names of needs](Need::name) with commas
+//! between them.
 
 use std::env;
 use std::fs::File;
@@ -35,6 +36,7 @@ needs! {
     CASES: "cases", "see docs/internals/data.md";
     CHROMIUM: "chromium", "install the package chromium";
     DATA: "data", "see docs/internals/data.md";
+    DEBIAN_12: "debian-12", "build on Debian 12, as releases are";
     FAKETIME: "faketime", "install the package faketime";
     GIT: "git", "run in a git clone";
     MODELS: "models", "run `make models`";
@@ -44,9 +46,11 @@ needs! {
     NODE: "node", "run `deploy/setup.sh node`";
     ONNX_RUNTIME: "onnx-runtime", "run `make runtime`";
     PYTHON: "python", "run `deploy/setup.sh python`";
+    QEMU: "qemu", "run `make test-arm` or `make test-boot` as root";
     SEAWEEDFS: "seaweedfs", "run `deploy/setup.sh s3`";
     SYSTEMD: "systemd", "install a systemd-analyze that has --offline";
     TERRAFORM: "terraform", "run `deploy/setup.sh terraform`";
+    ZSTD: "zstd", "install the package zstd";
 }
 
 impl Need {

@@ -1,5 +1,5 @@
-//! `rebound bench`: measures servers and agents that run as real processes on loopback. `docs/reference/BENCHMARKS.md` says what
-//! each figure means.
+//! `rebound bench`: measures servers and agents that run as real processes on loopback. `docs/reference/BENCHMARKS.md` has the
+//! results and the method.
 
 pub mod agents;
 mod baseline;
