@@ -20,7 +20,6 @@ ROOT = HERE.parent
 SCENARIO = HERE / "eu-west-1-2025.toml"
 NAMES = ["shelf", "shelf-large"]
 HEADER = "| recogniser | slots | photos a second | processor time for a photo, s | memory, MiB | first result after, s |\n|---|---|---|---|---|---|\n"
-PRICE = "| cost of a thousand photos with `shelf`; with `shelf-large`, in a simulated day of waves |"
 # Stands below the table while its figures come from a machine that did other things too.
 DISTURBED = r"(\nOther programs ran meanwhile.*\n)?"
 OTHERS_MAX = 0.05
@@ -71,10 +70,11 @@ def main():
     speed.replace(HERE / "shelf.csv")
     replaced(ROOT / "docs" / "reference" / "BENCHMARKS.md", re.escape(HEADER) + r"(\|.*\n)*" + DISTURBED, HEADER + rows)
 
-    prices = "; ".join(price(rebound, name) for name in NAMES)
-    figure = f"{PRICE} [{prices}](docs/costs/PLANNING.md#what-a-thousand-photos-cost) |"
-    replaced(ROOT / "README.md", "^" + re.escape(PRICE) + ".*$", figure)
-    print(f"A thousand photos of shelves cost {prices}.\n{rows}", end="")
+    for name in NAMES:
+        words, cost = f"A thousand photos with `{name}` cost", price(rebound, name)
+        replaced(ROOT / "README.md", re.escape(words) + r" \[.*? USD\]", f"{words} [{cost}]")
+        print(f"{words} {cost}.")
+    print(rows, end="")
 
 
 if __name__ == "__main__":
