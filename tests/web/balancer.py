@@ -7,6 +7,7 @@ It can also serve web/pages from the working tree, so that a change of a page ne
 
 import contextlib
 import mimetypes
+import re
 import socket
 import socketserver
 import sys
@@ -65,6 +66,8 @@ class Connection(socketserver.BaseRequestHandler):
 
     def send_file(self, file: Path) -> None:
         content = file.read_bytes()
+        if file.name in ("index.html", "sw.js"):
+            content = content.replace(b'"/assets/', f'"/assets/@tree{last_change()}/'.encode())
         head = (
             f"HTTP/1.1 200 OK\r\nContent-Type: {mimetypes.guess_type(file)[0] or 'text/plain'}\r\n"
             f"Content-Length: {len(content)}\r\nContent-Security-Policy: {self.server.policy}\r\n"
@@ -73,9 +76,14 @@ class Connection(socketserver.BaseRequestHandler):
         self.request.sendall(head.encode() + content)
 
 
+def last_change() -> int:
+    """Stands for the hash by which a server names its release."""
+    return max(file.stat().st_mtime_ns for file in PAGES.rglob("*"))
+
+
 def page_file(target: str) -> Path | None:
     """The file in the working tree that a server would send for this path."""
-    path = urlsplit(target).path[1:]
+    path = re.sub(r"@tree\d+/", "", urlsplit(target).path[1:])
     name = path.removeprefix("assets/") if path.startswith("assets/") else f"{path or 'home'}/index.html"
     file = (PAGES / name).resolve()
     return file if file.is_relative_to(PAGES) and file.is_file() else None

@@ -259,6 +259,31 @@ def test_a_release_arrives_whole(north, network, phone):
     until("two releases are kept", lambda: sum("@" in name for name in phone.evaluate("caches.keys()")) == 2)
 
 
+def saves_release(phone, is_second):
+    newest = "caches.match('/rep/newest', {ignoreVary: true}).then((page) => page.text())"
+    wake_until(phone, "the release is saved", lambda: ("@Second" in phone.evaluate(newest)) == is_second)
+
+
+def test_an_open_tab_keeps_its_worker_through_a_release_and_a_rollback(north, network, phone):
+    """Chromium may lose a reload that meets a change of workers."""
+    north.begin_visit(phone)
+    phone.evaluate("void (window.first = navigator.serviceWorker.controller)")
+    for is_second in (True, False, True):
+        publish_release(network, "Second") if is_second else network.heal()
+        saves_release(phone, is_second)
+    assert phone.evaluate("first.state") == "activated"
+    network.cut()
+    phone.get_by_role("link", name="Visits").click()
+    expect(phone.get_by_role("link", name="Second")).to_be_visible()
+
+
+def test_a_worker_that_has_saved_no_newest_page_is_replaced_at_once(north, network, phone):
+    north.begin_visit(phone)
+    phone.evaluate("window.first = navigator.serviceWorker.controller; caches.delete('/rep/newest')")
+    publish_release(network, "Second")
+    wake_until(phone, "the new worker takes over", lambda: phone.evaluate("first.state") == "redundant")
+
+
 def test_a_release_waits_for_the_end_of_a_visit_but_not_for_a_busy_worker(north, network, phone):
     north.begin_visit(phone)
     other = phone.context.new_page()
@@ -493,7 +518,19 @@ def test_a_browser_that_blocks_storage_gets_advice(network, browser):
 
 
 def test_photos_that_she_removed_or_took_again_offline_may_be_refused(north, network, phone, tmp_path):
-    visit = north.begin_visit(phone)
+    visit, refused = north.begin_visit(phone), set()
+
+    def refuse_two(route):
+        if network.is_cut:
+            route.abort()
+        elif len(refused) < 2:
+            refused.add(route.request.url)
+            route.fulfill(status=413)
+        else:
+            route.fallback()
+
+    # The route comes before the first photo. It would miss an attempt that is on its way already.
+    phone.route("**/uploads", refuse_two)
     network.cut()
     choose(phone, 400, 401)
     phone.locator(".tiles button").first.click()
@@ -503,8 +540,30 @@ def test_photos_that_she_removed_or_took_again_offline_may_be_refused(north, net
     (tmp_path / "again.jpg").write_bytes(jpeg(402))
     take(phone, tmp_path / "again.jpg", "Take again")
     expect(phone.locator(".tiles img")).to_have_js_property("naturalWidth", 402)
-    phone.route("**/uploads", lambda route: route.fulfill(status=413), times=2)
     network.heal()
     expect(phone.locator(".tiles")).to_contain_text(re.compile("Received|Read|Take again"))
     north.receives(visit, 402)
     expect(phone.get_by_role("button", name="Discard")).to_be_hidden()
+
+
+def test_a_photo_may_be_refused_while_the_phone_stores_its_retake(north, network, phone, tmp_path):
+    visit = north.begin_visit(phone)
+    (tmp_path / "broken.jpg").write_bytes(jpeg(400)[:40])
+    (tmp_path / "again.jpg").write_bytes(jpeg(401))
+    network.cut()
+    take(phone, tmp_path / "broken.jpg")
+    tiles(phone, "saved", 1)
+    phone.evaluate("""() => {
+      const held = new Promise((resolve) => (window.goOn = resolve));
+      File.prototype.arrayBuffer = function () {
+        return held.then(() => Blob.prototype.arrayBuffer.call(this));
+      };
+    }""")
+    phone.locator(".tiles button").click()
+    take(phone, tmp_path / "again.jpg", "Take again")
+    expect(phone.locator(".tiles .skeleton")).to_be_attached()
+    network.heal()
+    tiles(phone, "refused", 1)
+    phone.evaluate("goOn()")
+    expect(phone.get_by_text("has refused a photo")).to_be_hidden()
+    north.receives(visit, 401)

@@ -91,6 +91,7 @@ export function next() {
 
 async function sendForever() {
   for (;;) {
+    for (const refused of changes.filter(isRefused)) if (refused.kind === "photo") dropIfUnwanted(refused);
     const change = next();
     if (!change || change.isOriginal || access !== "granted") await nextChange();
     else if (await attempt(change)) failures = 0;
@@ -112,7 +113,6 @@ async function attempt(change) {
     // Another tab may have sent it meanwhile.
     if (!change.isConfirmed) change.problem = Problem.from(error);
     if (change.problem?.status === 429) setTimeout(() => retry(change), QUOTA_PAUSE_MS);
-    if (change.kind === "photo" && isRefused(change)) dropIfUnwanted(change);
     changed();
   }
   return change.isConfirmed || isRefused(change);

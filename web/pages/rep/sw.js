@@ -1,7 +1,8 @@
 // A service worker that serves the page from the phone. A release becomes the newest only when the phone has all its
 // files, so it arrives whole or not at all.
 //
-// Every worker serves the newest page, because a browser may keep an old worker for minutes after it has installed a new one.
+// Every worker serves the newest page, so a new worker waits until the last tab is closed. If it took over while a tab
+// reloads, Chromium could send that reload past both workers to the network, and a dead spot has none.
 
 /** The server puts its release into this path. So this file changes with each release, and the browser installs it. */
 const RELEASE = "/assets/";
@@ -40,7 +41,8 @@ async function install() {
   for (const name of await caches.keys()) {
     if (lastPage && name !== NEWEST && name !== RELEASE && !lastPage.includes(`"${name}`)) await caches.delete(name);
   }
-  await worker.skipWaiting();
+  // A worker that has saved no newest page would go on serving its own release.
+  if (!lastPage) await worker.skipWaiting();
 }
 
 /**
