@@ -32,7 +32,7 @@ def restart(server, config):
 
 def restart_with_mounts(server, script):
     """Only the server sees what the script mounts."""
-    need("namespaces", subprocess.call(["unshare", "--mount", "true"]) == 0, "run as root")
+    need("namespaces", shutil.which("unshare") and subprocess.call(["unshare", "--mount", "true"]) == 0, "run as root")
     server.kill()
     server.command = ["unshare", "--mount", "sh", "-ec", f'{script}; exec "$@"', "sh", *server.command]
     server.start()

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import os
+import shutil
 import signal
 import socket
 import ssl
@@ -13,7 +14,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from harness import ENVIRON, PROGRAMS, ROOT, Cluster, Server, until
+from harness import ENVIRON, PROGRAMS, ROOT, Cluster, Server, need, until
 
 NewCluster = Callable[..., Cluster]
 JOB = {"recogniser": "absent", "photos": ["s3://bucket/a.jpg"]}
@@ -175,6 +176,7 @@ def test_the_clusters_certificate_serves_both_versions_of_http(new_cluster: NewC
 
 
 def test_an_own_certificate_is_renewed_without_a_restart(new_cluster: NewCluster, tmp_path: Path) -> None:
+    need("openssl", shutil.which("openssl"), "install the package openssl")
     certificate, key = tmp_path / "cert.pem", tmp_path / "key.pem"
 
     def renew() -> str:

@@ -151,7 +151,7 @@ def market(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Market]:
 
 def performance_data(line: str) -> dict[str, list[str]]:
     """Value, unit, and the two thresholds of each figure, as Monitoring::Plugin reads them."""
-    has_library = run("perl", "-MMonitoring::Plugin::Performance", "-e1").returncode == 0
+    has_library = run(tool("perl"), "-MMonitoring::Plugin::Performance", "-e1").returncode == 0
     need("monitoring", has_library, "run `deploy/setup.sh monitoring` for libmonitoring-plugin-perl")
     script = """print join(",", $_->label, $_->value, $_->uom // "",
             $_->threshold->warning, $_->threshold->critical), "\\n"
