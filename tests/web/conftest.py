@@ -22,6 +22,8 @@ PHONE: dict[str, Any] = {
     "has_touch": True,
 }
 DESKTOP: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
+# The longest files, which run first. So no process of xdist is left alone with one at the end.
+LONG = ["phones", "insight", "uploads", "shared_phones", "rep", "door", "map", "office", "monitoring", "phone_storms"]
 
 # A wait ends as soon as its condition holds. So a long limit costs nothing, and lets a slow machine pass.
 expect.set_options(timeout=60_000)
@@ -30,6 +32,11 @@ expect.set_options(timeout=60_000)
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--pages-from-tree", action="store_true", help="cluster.url serves web/pages without a build")
     parser.addoption("--write-openapi", action="store_true", help="write docs/openapi.json anew")
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    places = {f"test_{name}": place for place, name in enumerate(LONG)}
+    items.sort(key=lambda item: places.get(item.path.stem, len(LONG)))
 
 
 @pytest.fixture(scope="session")
@@ -44,6 +51,19 @@ def shelf_cluster(cluster: Cluster) -> Cluster:
     """The shared cluster, with a further worker that has the real recogniser `shelf`."""
     cluster.add_worker("shelf")
     return cluster
+
+
+@pytest.fixture(scope="session")
+def first_rendering(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("rendered")
+    cluster.run("photos", "render", "--visit", "--out", folder, "--count", 1, "--seed", 7)
+    return folder
+
+
+@pytest.fixture
+def rendered_visit(first_rendering: Path, tmp_path: Path) -> None:
+    """Puts a customer's files into `tmp_path`, and the photos of a visit into its folder `visit-0001`."""
+    shutil.copytree(first_rendering, tmp_path, dirs_exist_ok=True)
 
 
 @pytest.fixture
@@ -63,8 +83,9 @@ def environment(cluster: Cluster) -> str:
 
 @pytest.fixture(scope="session")
 def browser() -> Iterator[Browser]:
-    program = shutil.which("chromium")
-    need("chromium", program, "install the package chromium")
+    # The shell is Chromium without its windows and services, and takes much less processor time.
+    program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
+    need("chromium", program, "install the package chromium-headless-shell")
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=program)
 
@@ -107,10 +128,13 @@ def check_accessibility() -> Callable[[Page], None]:
     need("node", AXE.exists(), "run `deploy/setup.sh node`")
 
     def check(page: Page) -> None:
-        # Unlike a script element, this is not subject to the page's content security policy.
-        page.evaluate(f"() => {{ {AXE.read_text()}\n }}")
+        if not page.evaluate("'axe' in window"):
+            # Unlike a script element, this is not subject to the page's content security policy.
+            page.evaluate(f"() => {{ {AXE.read_text()}\n }}")
         tags = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]
-        found = page.evaluate("tags => axe.run({runOnly: tags, preload: false})", tags)["violations"]
+        # Describing and copying each element that passes would take longer than the check.
+        options = {"runOnly": tags, "preload": False, "resultTypes": ["violations"]}
+        found = page.evaluate("async (options) => (await axe.run(options)).violations", options)
         assert not [(one["id"], node["html"], node["failureSummary"]) for one in found for node in one["nodes"]]
 
     return check

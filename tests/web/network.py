@@ -129,6 +129,6 @@ class Request(http.server.BaseHTTPRequestHandler):
             self.send_header(name, value)
         self.end_headers()
         content = io.BytesIO(body or b"")
-        while piece := content.read(2048):
+        while piece := content.read(2048 if self.server.answer_bytes_a_second < float("inf") else None):
             time.sleep(len(piece) / self.server.answer_bytes_a_second)
             self.wfile.write(piece)

@@ -72,7 +72,12 @@ class Tenant:
     def sign_in(self, page: Page, name: str = "rep-1", role: str = "rep") -> None:
         url = link(self.cluster, self.environment, self.url, name, role)
         self.cluster.settle()
-        use_link(page, url)
+        if role == "rep" and page.url == "about:blank" and page.context.pages == [page] and not page.context.cookies():
+            # A new phone has nothing that the page for signing in must erase. This saves two of three page loads.
+            assert page.request.post(f"{self.url}/v1/session", data={"secret": url.split("#")[1]}).ok
+            page.goto(f"{self.url}/rep")
+        else:
+            use_link(page, url)
         page.wait_for_selector("html[data-kept] a[href='#new']" if role == "rep" else ".bar small")
 
     def begin_visit(self, page: Page) -> str:

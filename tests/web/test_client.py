@@ -34,11 +34,11 @@ def test_the_types_are_those_of_the_openapi_file(pytestconfig: pytest.Config, tm
     assert made.read_text() == committed.read_text(), "run `make openapi`"
 
 
+@pytest.mark.usefixtures("rendered_visit")
 def test_the_ten_lines_of_the_readme_print_the_actions(
     shelf_cluster: Cluster, environment: str, tmp_path: Path
 ) -> None:
     cluster = shelf_cluster
-    cluster.run("photos", "render", "--visit", "--out", tmp_path, "--count", 1, "--seed", 7)
     cluster.run("--in-environment", environment, "catalogue", "import", *tmp_path.glob("*.csv"))
     (tmp_path / "visit-0001").rename(tmp_path / "photos")
     [program] = re.findall("```python\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)

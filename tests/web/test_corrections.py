@@ -159,6 +159,7 @@ def test_the_buttons_stay_under_her_finger_when_a_corrected_pack_leaves_the_list
     assert undo.bounding_box()["y"] == pytest.approx(before, abs=1)
 
 
+@pytest.mark.extra
 def test_the_next_visit_does_not_repeat_a_corrected_mistake_on_real_shelves(
     shelf_cluster: Cluster, environment: str, phone: Page, tmp_path: Path
 ) -> None:

@@ -157,6 +157,7 @@ def office(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory
     with clusters(pytestconfig, tmp_path_factory) as start:
         cluster, dice = start(servers=1), random.Random(62)
         visits: dict[str, tuple[str, datetime.date]] = {}
+        reports: dict[str, Any] = {}
         for _ in range(3):
             import_catalogue(cluster, dice)
             for _ in range(20):
@@ -164,7 +165,7 @@ def office(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory
                 visit, store = f"v{len(visits)}", dice.choice([*STORES, "999"])
                 visits[visit] = (store, day)
                 submit(cluster, dice, visit, store, day, dice.sample(["tea", "jam"], dice.randint(1, 2)))
-            reports = {visit: report(cluster, visit) for visit in visits}
+            reports |= {visit: report(cluster, visit) for visit in visits if visit not in reports}
             until("the first revisions are taken in", lambda: status(cluster)["waiting"] == 0)
         for visit in dice.sample(sorted(visits), 20):
             for action in reports[visit]["actions"][:2]:

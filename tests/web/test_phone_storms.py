@@ -134,7 +134,9 @@ class Storm:
             print(f"{visit}: {len(shown)} shown, {len(arrived)} arrived, {len(chosen & named)} named as missing")
 
 
-@pytest.mark.parametrize("seed", range(FIRST, FIRST + COUNT))
+@pytest.mark.parametrize(
+    "seed", [FIRST, *(pytest.param(FIRST + at, marks=pytest.mark.extra) for at in range(1, COUNT))]
+)
 def test_every_photo_that_was_shown_arrives_once_in_its_own_account(north, south, network, phone, seed):
     storm = Storm(seed, [north, south], network, phone)
     faults = [storm.cut, storm.cut_midway, storm.slow, storm.intercept, storm.lose_answers, storm.drop_database]

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from io import BytesIO
 from pathlib import Path
 
+import pytest
 from conftest import PHONE
 from harness import Cluster, until
 from PIL import Image, ImageFilter
@@ -16,11 +17,11 @@ NewPage = Callable[..., Page]
 MARKUP = '<img src=x onerror="throw 1">&amp;'
 
 
+@pytest.mark.usefixtures("rendered_visit")
 def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
     new_cluster: Callable[..., Cluster], new_page: NewPage, step: Callable[[Page, str], None], tmp_path: Path
 ) -> None:
     cluster = new_cluster(recogniser="shelf")
-    cluster.run("photos", "render", "--visit", "--out", tmp_path, "--count", 1, "--seed", 7)
     photos = sorted(tmp_path.glob("visit-0001/*.jpg"))
     Image.open(photos[1]).filter(ImageFilter.GaussianBlur(9)).save(tmp_path / "blurred.jpg")
     cluster.run("catalogue", "import", *tmp_path.glob("*.csv"))
@@ -108,11 +109,11 @@ def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
     assert not [url for url in urls if not url.startswith((cluster.url, f"blob:{cluster.url}", "data:"))]
 
 
+@pytest.mark.usefixtures("rendered_visit")
 def test_a_question_is_answered_with_a_tap_in_german_and_in_the_dark(
     shelf_cluster: Cluster, environment: str, new_page: NewPage, step: Callable[[Page, str], None], tmp_path: Path
 ) -> None:
     cluster, here = shelf_cluster, ["--in-environment", environment]
-    cluster.run("photos", "render", "--visit", "--out", tmp_path, "--count", 1, "--seed", 7)
     # Must-stock products that look like one on the shelf: the photos cannot tell which of them is there.
     sku = json.loads((tmp_path / "visit-0001/truth.json").read_text())["facings"][0]["sku"]
     products, must_stock = tmp_path / "products.csv", tmp_path / "must_stock.csv"
