@@ -27,14 +27,14 @@ times=target/nextest/default/junit.xml
 rm -f "$times"
 if [ "$1" = extra ]; then
   part nextest -E "group(extra-*)"
-  part pytest tests/web -m extra
+  part pytest tests/web -m extra -n 2 --dist loadfile
   part pytest tests/aws -m extra
 else
   part nextest -E "not group(extra-*)" --test-threads "${NEXTEST_TEST_THREADS:-$(($(nproc) + 2))}"
   # Only these packages have examples in their documentation; tests/tidy checks that.
   part cargo test "${cargo_flags[@]}" -p rebound-client -p rebound-core --doc --quiet
   # These come afterwards: beside the simulations, a browser on two slow cores stands still for many seconds.
-  part pytest tests/web -m "not extra" -n 2 --dist loadfile
+  part pytest tests/web -m "not extra" -n 3 --dist loadfile
   part pytest tests/aws -m "not extra and not world" -n 2 --dist loadfile
 fi
 

@@ -45,6 +45,7 @@ needs! {
     NAMESPACES: "namespaces", "run as root, with unshare and ip";
     NODE: "node", "run `deploy/setup.sh node`";
     ONNX_RUNTIME: "onnx-runtime", "run `make runtime`";
+    OPENSSL: "openssl", "install the package openssl";
     PYTHON: "python", "run `deploy/setup.sh python`";
     QEMU: "qemu", "run `make test-arm` or `make test-boot` as root";
     SEAWEEDFS: "seaweedfs", "run `deploy/setup.sh s3`";
