@@ -22,10 +22,6 @@ KILLS ?= 100
 IMAGES ?= 200
 IMAGES_ALL ?= 50
 SECONDS_EACH ?= 300
-PAUSES ?= 40
-AGENT_PAUSES ?= 10
-FILLS ?= 10
-JUMP_SECONDS ?= 60
 MINUTES ?= 120
 BENCH_SECONDS ?= 120
 OVERLOAD_SECONDS ?= 300
@@ -334,19 +330,19 @@ partitions: build tools ## The network breaks in 7 ways, SECONDS_EACH=300 each; 
 	@$(ENV) $(REBOUND) campaign network --seconds $(SECONDS_EACH) --rate 20 --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: pauses
-pauses: build ## Servers stand still (SIGSTOP) PAUSES=40 times for 0.1 to 30 s, agents AGENT_PAUSES=10 times beyond their lease; about 9 minutes
-	@echo "pauses: servers stand still $(PAUSES) times for 0.1 to 30 seconds, agents $(AGENT_PAUSES) times beyond their lease."
-	@$(ENV) $(REBOUND) campaign pause --pauses $(PAUSES) --agent-pauses $(AGENT_PAUSES) --seed $(SEED) $(CAMPAIGN_FLAGS)
+pauses: build ## Servers stand still (SIGSTOP) 40 times for 0.1 to 30 s, agents 10 times beyond their lease; about 9 minutes
+	@echo "pauses: servers stand still 40 times for 0.1 to 30 seconds, agents 10 times beyond their lease. About 9 minutes."
+	@$(ENV) $(REBOUND) campaign pause --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: disk-full
-disk-full: build tools ## A server's disk fills up FILLS=10 times; as root; about 4 minutes
-	@echo "disk-full: a server's disk fills up $(FILLS) times. Needs root."
-	@$(ENV) $(REBOUND) campaign disk-full --times $(FILLS) --seed $(SEED) $(CAMPAIGN_FLAGS)
+disk-full: build tools ## A server's disk fills up 10 times; as root; about 4 minutes
+	@echo "disk-full: a server's disk fills up 10 times. About 4 minutes. Needs root."
+	@$(ENV) $(REBOUND) campaign disk-full --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: clock
 clock: build tools ## A server's clock jumps by an hour, both ways, leading and following; with faketime; about 5 minutes
-	@echo "clock: one server's clock jumps four times, for $(JUMP_SECONDS) seconds each. Needs libfaketime."
-	@$(ENV) $(REBOUND) campaign clock --seconds $(JUMP_SECONDS) --seed $(SEED) $(CAMPAIGN_FLAGS)
+	@echo "clock: one server's clock jumps four times, a minute each. About 5 minutes. Needs libfaketime."
+	@$(ENV) $(REBOUND) campaign clock --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: overload
 overload: build ## Ten times what the cluster can do, OVERLOAD_SECONDS=300, with grocery81 on a photo of PHOTOS=DIR; as root; 8 minutes

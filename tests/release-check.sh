@@ -31,9 +31,9 @@ campaigns kill-leader KILLS=10
 campaigns kill-any KILLS=10
 campaigns power-cut IMAGES=4 IMAGES_ALL=2
 campaigns partitions SECONDS_EACH=10
-campaigns pauses PAUSES=4 AGENT_PAUSES=1
-campaigns disk-full FILLS=2
-campaigns clock JUMP_SECONDS=10
+campaigns pauses CAMPAIGN_FLAGS='--pauses 4 --agent-pauses 1'
+campaigns disk-full CAMPAIGN_FLAGS='--times 2'
+campaigns clock CAMPAIGN_FLAGS='--seconds 10'
 campaigns overload OVERLOAD_SECONDS=30
 campaigns soak MINUTES=3"
 
@@ -54,8 +54,8 @@ while read -r part target variables; do
   if grep -qsw passed "$results/$target"; then continue; fi
   echo "== make $target $variables"
   began=$SECONDS result=passed
-  # shellcheck disable=SC2086
-  if ! make "$target" $variables </dev/null 2>&1 | tee "$results/$target.log"; then
+  # xargs splits the variables, and respects their quotes.
+  if ! xargs make "$target" <<<"$variables" 2>&1 | tee "$results/$target.log"; then
     result=FAILED
   elif grep -qE '^SKIPPED | skipped: ' "$results/$target.log"; then
     result="skipped some or all"
