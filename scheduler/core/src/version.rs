@@ -84,9 +84,11 @@ pub const PAST_VISITS: u16 = 12;
 pub const SUPERVISION: u16 = 13;
 /// From this version on, signing out ends the session on all servers ([`crate::state::access::SignOuts`]).
 pub const SIGN_OUT: u16 = 14;
+/// From this version on, work goes on while a part of the cloud stays broken, and the photos of visits go first.
+pub const HEALTH: u16 = 15;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 15;
+pub const NEXT: u16 = 16;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
