@@ -1,6 +1,6 @@
 //! `rebound sim`: its subcommands, and the runs of random faults (`rebound sim fuzz`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufWriter, Write as _};
 use std::time::{Duration, Instant};
 
@@ -97,6 +97,9 @@ pub struct FuzzArgs {
     /// Leave out these kinds of faults, for example poison,herd
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub without: Vec<String>,
+    /// Break parts of the cloud for good, and demand that photos are read all the same, without an operator
+    #[arg(long, conflicts_with_all = ["only", "without", "shrink"])]
+    pub liveness: bool,
     /// Number of threads; if not given, one for each processor
     #[arg(long, value_name = "N")]
     pub threads: Option<usize>,
@@ -116,6 +119,7 @@ impl FuzzArgs {
                 .map(|only| kinds(only, "--only"))
                 .transpose()?,
             without: kinds(&self.without, "--without")?,
+            liveness: self.liveness,
         })
     }
 
@@ -124,6 +128,9 @@ impl FuzzArgs {
         let names =
             |kinds: &BTreeSet<FaultKind>| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",");
         let mut line = format!("rebound sim fuzz --seed {seed}");
+        if filter.liveness {
+            line += " --liveness";
+        }
         if let Some(only) = &filter.only {
             line += &format!(" --only {}", names(only));
         }
@@ -158,9 +165,38 @@ struct FuzzReport {
     wall_s: f64,
     run_twice: u64,
     differing: Vec<u64>,
-    counters: std::collections::BTreeMap<&'static str, u64>,
+    counters: BTreeMap<&'static str, u64>,
     never_happened: Vec<&'static str>,
     failed: Vec<Violation>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tolls: BTreeMap<String, WorstToll>,
+}
+
+/// The worst that one kind of broken part has cost, compared with the healthy runs of the same seeds.
+#[derive(Default, Serialize)]
+struct WorstToll {
+    seeds: u64,
+    /// Seeds in which the first visit lost at most three usual boots, or two minutes.
+    within_aim: u64,
+    first_delay_s: u64,
+    later_delay_s: u64,
+    cost_ratio: f64,
+    extra_usd: f64,
+}
+
+fn worst_tolls(summary: &Summary) -> BTreeMap<String, WorstToll> {
+    let mut all: BTreeMap<String, WorstToll> = BTreeMap::new();
+    for toll in &summary.tolls {
+        let worst = all.entry(toll.kind.clone()).or_default();
+        let (broken, healthy) = (toll.money.0 as f64, toll.money.1 as f64);
+        worst.seeds += 1;
+        worst.within_aim += u64::from(toll.first <= toll.aim);
+        worst.first_delay_s = worst.first_delay_s.max(toll.first / 1_000_000);
+        worst.later_delay_s = worst.later_delay_s.max(toll.later / 1_000_000);
+        worst.cost_ratio = worst.cost_ratio.max(broken / healthy);
+        worst.extra_usd = worst.extra_usd.max((broken - healthy) / 1e6);
+    }
+    all
 }
 
 /// Runs a subcommand of `rebound sim`.
@@ -249,8 +285,8 @@ fn print_progress(seeds: &BTreeSet<u64>) {
 }
 
 fn print_summary(ctx: &mut Context, args: &FuzzArgs, outcome: &Outcome, filter: &FaultFilter) {
-    // With `--seed`, the faults were printed before the run.
-    if args.seed.is_none() {
+    // With `--seed`, the faults were printed before the run. What the liveness mode breaks is known only now.
+    if args.seed.is_none() || args.liveness {
         ctx.out
             .note(&format!("seed {}: {}", outcome.seed, outcome.faults));
     }
@@ -312,11 +348,26 @@ fn report(ctx: &mut Context, summary: &Summary, whole_run: bool, wall_s: f64) ->
         counters: summary.counters.clone(),
         never_happened,
         failed: failed.collect(),
+        tolls: worst_tolls(summary),
     };
     let good = report.failed.is_empty() && report.differing.is_empty() && report.never_happened.is_empty();
     ctx.out.one(&report, |out, report| {
         for (what, count) in &report.counters {
             out.line(&format!("{count:>9}  {what}"))?;
+        }
+        if !report.tolls.is_empty() {
+            out.line("BROKEN PART            SEEDS  IN AIM  FIRST VISIT  LATER VISITS   COST  MORE USD")?;
+        }
+        for (kind, worst) in &report.tolls {
+            out.line(&format!(
+                "{kind:<22} {:>5} {:>7} {:>+10} s {:>+11} s {:>5.1}× {:>9.3}",
+                worst.seeds,
+                worst.within_aim,
+                worst.first_delay_s,
+                worst.later_delay_s,
+                worst.cost_ratio,
+                worst.extra_usd
+            ))?;
         }
         out.line(&format!(
             "{} seeds, {:.1} simulated hours in {:.0} s; {} violations; {} seeds run twice, {} differ",

@@ -53,6 +53,8 @@ pub struct Agent {
     pub slower: u64,
     /// The name under which the agent joins the cluster.
     pub name: String,
+    /// The one recogniser that the agent offers.
+    pub recogniser: &'static str,
     rng: Rng,
     slots: u32,
     spool_max: u64,
@@ -77,6 +79,7 @@ impl Agent {
             paused_until: 0,
             gone: false,
             name: format!("agent-{node}"),
+            recogniser: rebound_agent::machine::NOOP,
             slower,
             rng,
             slots,
@@ -116,7 +119,7 @@ impl Agent {
             resources: rebound_core::codec::resources_out(&resources),
             pool: None,
             recognisers: vec![v1::RecogniserRef {
-                name: "noop".into(),
+                name: self.recogniser.into(),
                 digest: Default::default(),
             }],
             version: "sim".into(),

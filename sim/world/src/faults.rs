@@ -44,6 +44,8 @@ pub struct FaultFilter {
     pub only: Option<BTreeSet<FaultKind>>,
     /// These kinds of faults are not allowed.
     pub without: BTreeSet<FaultKind>,
+    /// True for the [liveness mode](crate::liveness), which has faults of its own.
+    pub liveness: bool,
 }
 
 impl FaultFilter {
@@ -70,6 +72,29 @@ pub struct Faults {
 }
 
 impl Faults {
+    /// Healthy servers without agents, clients or a storm.
+    pub(crate) fn none(servers: u64) -> Faults {
+        Faults {
+            load: Load {
+                servers,
+                sync_max: 5 * MILLISECOND,
+                plan_max: 3 * MILLISECOND,
+                log_keep: 1_000,
+                spool: 256,
+                tenants: vec![tenants::Tenant {
+                    name: "default",
+                    quota: rebound_sim::model::PLAIN,
+                }],
+                ..Load::default()
+            },
+            kinds: BTreeMap::new(),
+            extremes: None,
+            cloud: None,
+            visits: None,
+            features: Features::default(),
+        }
+    }
+
     /// Draws a seed's faults, load and limits. `root` is the seed's random generator.
     pub fn of_seed(root: &Rng, filter: &FaultFilter) -> Faults {
         Faults::draw(&mut root.branch("faults"), filter)

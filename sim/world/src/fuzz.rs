@@ -13,6 +13,7 @@ use crate::check::records;
 use crate::commands::COUNTERS;
 use crate::coverage;
 use crate::faults::{FaultFilter, Faults};
+use crate::liveness::{self, Toll, case::Case};
 use crate::trace::Sink;
 use crate::world::{Counters, Outcome, World};
 
@@ -31,6 +32,8 @@ pub struct Summary {
     pub differing: Vec<u64>,
     /// Number of seeds that were run a second time, to check that a seed always gives the same trace.
     pub twice: u64,
+    /// What single broken parts have cost, in the liveness mode.
+    pub tolls: Vec<Toll>,
 }
 
 impl Summary {
@@ -86,26 +89,31 @@ fn short(file: &str) -> &str {
 /// Describes a seed's load, faults and limits without running it. Print this before a run, because the run may hang or
 /// end the whole process.
 pub fn faults_of(seed: u64, filter: &FaultFilter) -> String {
+    if filter.liveness {
+        return Case::of_seed(seed).to_string();
+    }
     Faults::of_seed(&Rng::new(seed), filter).to_string()
 }
 
 /// Runs one seed. A failed assertion counts as a violation.
 pub fn run_seed(seed: u64, filter: &FaultFilter) -> Outcome {
-    guarded(seed, filter, |world| world.run())
+    guarded(seed, filter, |world| world)
 }
 
 /// Runs one seed, and gives `sink` one line for each event; see [`crate::trace`].
 pub fn trace_seed(seed: u64, filter: &FaultFilter, sink: Sink) -> Outcome {
-    guarded(seed, filter, |world| world.traced(sink).run())
+    guarded(seed, filter, |world| world.traced(sink))
 }
 
-fn guarded(seed: u64, filter: &FaultFilter, run: impl FnOnce(World) -> Outcome) -> Outcome {
-    let world = World::new(seed, filter);
-    let (faults, kinds) = (
-        world.faults.to_string(),
-        world.faults.kinds.keys().copied().collect(),
-    );
-    let panic = match std::panic::catch_unwind(AssertUnwindSafe(|| run(world))) {
+fn guarded(seed: u64, filter: &FaultFilter, prepare: impl FnOnce(World) -> World) -> Outcome {
+    let run = || {
+        if filter.liveness {
+            liveness::run(seed, prepare)
+        } else {
+            prepare(World::new(seed, filter)).run()
+        }
+    };
+    let panic = match std::panic::catch_unwind(AssertUnwindSafe(run)) {
         Ok(outcome) => return outcome,
         Err(panic) => panic,
     };
@@ -117,8 +125,12 @@ fn guarded(seed: u64, filter: &FaultFilter, run: impl FnOnce(World) -> Outcome) 
         .unwrap_or_default();
     Outcome {
         seed,
-        faults,
-        kinds,
+        faults: faults_of(seed, filter),
+        kinds: Faults::of_seed(&Rng::new(seed), filter)
+            .kinds
+            .into_keys()
+            .collect(),
+        toll: None,
         trace: 0,
         virtual_us: 0,
         counters: Counters::new(),
@@ -183,6 +195,7 @@ pub fn run(
 impl Summary {
     fn add(&mut self, outcome: Outcome, again: Option<u64>) {
         self.seeds += 1;
+        self.tolls.extend(outcome.toll.clone());
         self.virtual_us += outcome.virtual_us;
         for (what, count) in &outcome.counters {
             *self.counters.entry(what).or_default() += count;

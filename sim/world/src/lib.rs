@@ -15,6 +15,7 @@ pub mod faults;
 pub mod fuzz;
 pub mod history;
 pub mod hosts;
+pub mod liveness;
 pub mod net;
 pub mod queue;
 pub mod shrink;

@@ -135,6 +135,7 @@ fn columns(event: &SimEvent) -> (String, &'static str, String) {
         Dismissed { server, .. } => (s(server), "dismissed", none()),
         Transfer(step) => ("-".into(), "handover", cut(step)),
         Buying(step) => ("-".into(), "machines", step.describe()),
+        Liveness(step) => ("-".into(), "liveness", cut(step)),
         Intake(step) => ("-".into(), "queue", cut(&step.describe())),
         RestoreLinks { reason } => ("-".into(), "mend", format!("cut {reason}")),
         Calm => ("-".into(), "calm", none()),

@@ -43,6 +43,7 @@ mod finish;
 mod handshake;
 pub(crate) mod intake;
 mod lies;
+mod liveness;
 mod lookups;
 mod members;
 mod persist;
@@ -139,6 +140,7 @@ pub struct World {
     /// How many calls of replicas have reported events since the last full check of the replicated state.
     unchecked: u64,
     buying: Option<buying::Buying>,
+    liveness: Option<liveness::Liveness>,
     intake: Option<intake::Intake>,
     /// What receivers of reports have got.
     received: reports::Received,
@@ -147,8 +149,11 @@ pub struct World {
 impl World {
     /// Creates the world of a seed, at time 0.
     pub fn new(seed: u64, filter: &FaultFilter) -> World {
+        World::with_faults(seed, Faults::of_seed(&Rng::new(seed), filter))
+    }
+
+    fn with_faults(seed: u64, faults: Faults) -> World {
         let root = Rng::new(seed);
-        let faults = Faults::of_seed(&root, filter);
         let load = faults.load.clone();
         let members: Vec<ReplicaId> = (1..=load.servers).map(ReplicaId).collect();
         let founders: Vec<Founder> = members.iter().copied().map(Founder::named).collect();
@@ -247,6 +252,7 @@ impl World {
                 .cloud
                 .clone()
                 .map(|drawn| buying::Buying::new(drawn, &root)),
+            liveness: None,
             received: reports::Received::default(),
             intake: faults
                 .visits
@@ -287,6 +293,11 @@ impl World {
     /// Runs the world until all has converged, or until an invariant is broken.
     pub fn run(mut self) -> Outcome {
         self.begin();
+        self.run_events();
+        self.finish()
+    }
+
+    fn run_events(&mut self) {
         while !self.ended && self.checks.violations.is_empty() {
             let Some(Reverse((at, number))) = self.heap.pop() else {
                 break;
@@ -302,7 +313,6 @@ impl World {
             self.mix(&[at, number]);
             self.dispatch(event);
         }
-        self.finish()
     }
 
     /// Schedules an event for a time, or for now if that time has passed.

@@ -79,7 +79,7 @@ const MAY_NAME: &[(&str, &str)] = &[
         "alarms api aws client cloudwatch core ec2 intake memory pricer proto service shelf shelf-service sqs text tls web",
     ),
     ("rebound-sim", "core pricer proto text"),
-    ("rebound-world", "agent core intake pricer proto sim"),
+    ("rebound-world", "agent core ec2 intake pricer proto sim"),
     (
         "rebound-visits",
         "console core ec2 insight proto scheduler service shelf shelf-service tls",

@@ -11,7 +11,7 @@ use super::tenants::Tenant;
 pub const MINUTE: u64 = 60 * SECOND;
 
 /// The features that a simulation uses.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Features {
     /// Reps upload photos to visits.
     pub uploads: bool,

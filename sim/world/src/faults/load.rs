@@ -12,7 +12,7 @@ use super::tenants::Tenant;
 const BURST: u64 = 10 * SECOND;
 
 /// The size of a simulated cluster and its work. Times in µs.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Load {
     /// Length of the storm: the part of a simulation in which faults strike.
     pub storm: u64,

@@ -88,7 +88,10 @@ impl World {
                     1
                 };
                 let poison = self.faults.ppm(FaultKind::Poison);
-                let (took, outcome) = self.agents[agent].recognise(&uri, poison, times);
+                let (took, outcome) = match &mut self.liveness {
+                    Some(run) => run.recognise(self.now, &self.agents[agent].name, &uri),
+                    None => self.agents[agent].recognise(&uri, poison, times),
+                };
                 if outcome.is_err() {
                     self.count(FaultKind::Poison.name());
                 }

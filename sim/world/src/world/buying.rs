@@ -284,7 +284,7 @@ pub(super) fn pools() -> impl Iterator<Item = Pool> {
 }
 
 /// Converts virtual time in µs to the time that the cloud's clock shows.
-fn wall(at: u64) -> Time {
+pub(super) fn wall(at: u64) -> Time {
     Clocks::default().now(at).wall
 }
 
@@ -355,6 +355,10 @@ impl World {
             // Check the call now, not when it reaches the cloud: the check needs the calling server's state, and that
             // server may have crashed by then.
             self.check_call(&call);
+            if self.liveness.is_some() {
+                self.call_broken_cloud((server, epoch, id), call);
+                continue;
+            }
             self.check_flapping((server, term), &call);
             let Some(buying) = &mut self.buying else {
                 return true;

@@ -9,7 +9,7 @@ use rebound_core::state::past::Lookup;
 use rebound_core::types::*;
 use rebound_proto::v1;
 
-use super::{World, buying, intake, reports, transfer};
+use super::{World, buying, intake, liveness, reports, transfer};
 use crate::agents::Stream;
 use crate::disk::Image;
 use crate::faults::FaultKind;
@@ -186,6 +186,8 @@ pub(crate) enum SimEvent {
     Transfer(transfer::Step),
     /// Something happens in the cloud or to a bought machine.
     Buying(buying::Step),
+    /// Something happens in the liveness mode.
+    Liveness(liveness::Step),
     /// Something happens in the queue that announces photos, or to its readers.
     Intake(intake::Step),
     /// Undoes the network cut whose id is `reason`.
@@ -315,6 +317,7 @@ impl World {
             SimEvent::Dismissed { server, epoch } => self.dismissed(server, epoch),
             SimEvent::Transfer(step) => self.transfer_step(step),
             SimEvent::Buying(step) => self.buying_step(step),
+            SimEvent::Liveness(step) => self.liveness_step(step),
             SimEvent::Intake(step) => self.intake_step(step),
             SimEvent::RestoreLinks { reason } => self.net.restore(reason),
             SimEvent::Calm => self.end_storm(),

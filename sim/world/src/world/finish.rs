@@ -41,6 +41,8 @@ pub struct Outcome {
     pub tripped: Option<&'static str>,
     /// Broken invariants; empty after a good run.
     pub violations: Vec<String>,
+    /// What the one broken part has cost, in the liveness mode.
+    pub toll: Option<crate::liveness::Toll>,
 }
 
 impl World {
@@ -202,6 +204,10 @@ impl World {
         *self.counters.entry("cancels with runs out").or_default() += cancels;
         self.count_cloud();
         self.count_billing();
+        self.outcome()
+    }
+
+    pub(super) fn outcome(self) -> Outcome {
         Outcome {
             seed: self.seed,
             faults: self.faults.to_string(),
@@ -210,6 +216,7 @@ impl World {
             virtual_us: self.now,
             counters: self.counters,
             tripped: None,
+            toll: None,
             violations: self.checks.violations,
         }
     }

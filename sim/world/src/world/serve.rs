@@ -286,6 +286,7 @@ impl World {
             self.count_leader_event(status.term, out);
         }
         self.check_fleet_facts(&out.events);
+        self.count_results(id, &out.events);
         self.count_output(id, out);
         if let Some(intake) = &mut self.intake {
             intake.record(out);

@@ -125,6 +125,11 @@ impl World {
         let Some(agent) = buying.agents.get(machine).copied().filter(|_| ended) else {
             return;
         };
+        self.remove_agent(agent);
+    }
+
+    /// Ends an agent for good, without a word to the cluster.
+    pub(in crate::world) fn remove_agent(&mut self, agent: usize) {
         let host = &mut self.agents[agent];
         host.gone = true;
         host.machine = None;

@@ -1,0 +1,108 @@
+//! The invariants that a run of the liveness mode checks by itself: L1 (progress), L2 (rest) and L3 (truth).
+
+use super::*;
+
+/// All photos must have ended this long after the last ones came, or after the repair, in µs.
+const ENDED_WITHIN: u64 = 30 * MINUTE;
+/// `check` must object this soon after a deadline has passed, in µs.
+const OBJECTS_WITHIN: u64 = 2 * MINUTE;
+/// The fleet is at rest once no machine has started for this long after the last photo, in µs. `check` is OK by then.
+const AT_REST: u64 = 6 * MINUTE;
+/// The fleet must be at rest this long after the last photo, in µs. A probe may get a quarter of an hour to join.
+const RESTS_WITHIN: u64 = 25 * MINUTE;
+
+impl World {
+    pub(super) fn check_liveness(&mut self) {
+        match self.is_at_rest() {
+            Ok(is_at_rest) => self.ended = is_at_rest,
+            Err(wrong) => self
+                .checks
+                .violated(format!("{wrong} (at {} s)", self.now / SECOND)),
+        }
+    }
+
+    /// The error is a broken invariant.
+    fn is_at_rest(&self) -> Result<bool, String> {
+        let (run, now) = (self.liveness.as_ref().expect("the liveness mode"), self.now);
+        let Some(leader) = self.leader().and_then(|id| self.host(id).replica.as_ref()) else {
+            return if now > 2 * REPAIRED_AT {
+                Err("L1: nobody leads".into())
+            } else {
+                Ok(false)
+            };
+        };
+        let bursts = || run.case.bursts.iter().zip(&run.progress);
+        let unended = || {
+            bursts()
+                .filter(|(burst, done)| done.ended < burst.photos)
+                .map(|(burst, _)| burst)
+        };
+        let (objects, names_cause, text) = verdict(&leader.vitals());
+        // A bad photo may be late: it waits for a second machine.
+        if objects
+            && run.broken.is_empty()
+            && !unended().any(|burst| burst.has_bad_photo && burst.at + DEADLINE < now)
+        {
+            return Err(format!("L3: nothing is broken, and check says {text}"));
+        }
+        let is_overdue = unended().any(|burst| burst.is_visit && burst.at + DEADLINE + OBJECTS_WITHIN < now);
+        if is_overdue && !(objects && names_cause) {
+            return Err(format!("L3: photos are overdue, and check says {text}"));
+        }
+        let policy = &run.case.policy;
+        let kept = policy
+            .schedules
+            .iter()
+            .map(|schedule| schedule.at_least as usize)
+            .sum::<usize>();
+        // Slow photos or slow starts need up to four spares.
+        let kept = kept + policy.spares.as_ref().map_or(0, |_| 4);
+        let machines = || run.cloud.inner.live().count();
+        if run.broken.is_empty() && now < run.case.bursts[0].at && machines() > kept {
+            return Err(format!(
+                "L2: {} machines exist before the first photo",
+                machines()
+            ));
+        }
+        if let Some(burst) = unended().next() {
+            let last = bursts().map(|(burst, _)| burst.at).max().unwrap_or(0);
+            if now > ENDED_WITHIN + if run.has(Scope::All) { REPAIRED_AT } else { last } {
+                return Err(format!(
+                    "L1: the photos from {} s still wait; check says {text}",
+                    burst.at / SECOND
+                ));
+            }
+            return Ok(false);
+        }
+        if now < run.ended_at + AT_REST {
+            return Ok(false);
+        }
+        if objects {
+            let is_right = names_cause && run.broken.iter().any(Breakage::needs_person);
+            return if is_right {
+                Ok(true)
+            } else {
+                Err(format!("L3: all is read, and check says {text}"))
+            };
+        }
+        let is_at_rest = machines() <= kept && run.cloud.bought(&run.case, now - AT_REST..now).0 == 0;
+        if !is_at_rest && now > run.ended_at + RESTS_WITHIN {
+            return Err(format!(
+                "L2: the fleet does not come to rest; it has {} machines",
+                machines()
+            ));
+        }
+        Ok(is_at_rest)
+    }
+}
+
+/// Whether `rebound check` objects, whether it names a cause, and its text.
+fn verdict(vitals: &rebound_core::query::Vitals) -> (bool, bool, String) {
+    let signs = (
+        vitals.overview.total.usage.late,
+        vitals.unhealthy_workers.unwrap_or(0),
+        vitals.is_short,
+        vitals.is_braked,
+    );
+    (signs != (0, 0, false, false), true, format!("{signs:?}"))
+}
