@@ -4,7 +4,7 @@
 use rebound_core::replica::Request;
 use rebound_core::reply::Reply;
 use rebound_core::state::Setting;
-use rebound_core::types::{JobId, SECOND};
+use rebound_core::types::{JobId, ReplicaId, SECOND};
 use rebound_core::version::OUTAGES;
 
 use crate::limits::{ask, job, stage, taken};
@@ -22,7 +22,36 @@ fn a_server_that_was_restarted_in_an_idle_cluster_knows_the_time_when_it_leads()
     }
     stage.crash(old);
     assert!(stage.elect());
-    assert!(behind(&stage) < 310);
+    assert!(behind(&stage) < 20);
+}
+
+/// How many seconds the clock is behind after `prepare` has changed a follower of an idle cluster, which then leads.
+fn behind_after_hand_over(prepare: impl FnOnce(&mut Stage, u64)) -> u64 {
+    let mut stage = stage();
+    stage.advance(270 * SECOND);
+    let old = stage.leader().expect("somebody leads");
+    let new = old % 3 + 1;
+    prepare(&mut stage, new);
+    stage.advance(SECOND);
+    stage.ask(old, "", "default", 0, Request::Transfer(Some(ReplicaId(new))));
+    stage.advance(2 * SECOND);
+    assert_eq!(stage.leader(), Some(new));
+    behind(&stage)
+}
+
+#[test]
+fn the_clock_is_right_at_once_when_a_restarted_follower_gets_the_lead() {
+    let restart = |stage: &mut Stage, id| {
+        stage.crash(id);
+        stage.start(id);
+    };
+    assert_eq!(behind_after_hand_over(restart), 0);
+}
+
+#[test]
+fn a_new_leader_does_not_leap_to_its_own_clock_that_has_jumped() {
+    let jump = |stage: &mut Stage, id| stage.ahead.extend([(id, 300 * SECOND)]);
+    assert!(behind_after_hand_over(jump) > 290);
 }
 
 #[test]

@@ -102,8 +102,8 @@ pub const CLOCK_SLEW_DIVISOR: u64 = 20;
 /// cluster's clock is not corrected.
 pub const CLOCK_OFF_MAX: u64 = 600 * SECOND;
 /// When the log has had no new entry for this long, in µs of the cluster's clock, the leader writes one with the time.
-/// A restarted server knows the time only from the log. So if that server soon becomes leader, the cluster's clock
-/// falls behind by little more than this.
+/// A restarted server knows the time only from the log. So if that server soon becomes leader, it must make up
+/// little more than this.
 pub const CLOCK_WRITE_EVERY: u64 = 300 * SECOND;
 /// After a stop of all servers, the cluster's clock may jump forward to the wall clock, but by at most this, in µs. The
 /// clock never goes back, so a longer step needs an operator's word.

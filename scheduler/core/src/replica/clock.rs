@@ -1,6 +1,6 @@
 //! Estimates the cluster's clock for a new leader: the time of the last log entry, plus the time since this server
-//! applied it. After a stop of the whole cluster the log does not show how long the stop lasted, so the wall clock is
-//! used if a majority of the voters agree on it. Start with [`ClockEstimator`].
+//! applied it. That misses the time before this server started, so the wall clock is used if a majority of the voters
+//! agree on it. Start with [`ClockEstimator`].
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use crate::types::{Mono, ReplicaId, Time};
 use crate::version::OUTAGES;
 
 /// What this server needs to estimate the cluster's clock: the time stamp of the last entry applied here, when that
-/// entry was applied, whether there has been a leader, and the offsets of the other servers' wall clocks.
+/// entry was applied, whether there has been a leader, and the other servers' wall clocks.
 pub(super) struct ClockEstimator {
     /// The cluster's clock after the last entry that was applied here; `Time(0)` before the first one.
     last: Time,
     /// When `last` changed on this server most recently, or when the server started if it has not changed since.
     at: Mono,
     /// True once this server has had a leader since its start. Until then, the whole cluster may have been down for an
-    /// unknown time, so the cluster's clock may jump to the wall clock.
+    /// unknown time, so the cluster's clock may jump far.
     led: bool,
-    /// How far other servers' wall clocks were ahead of this one's when they last connected, in µs; negative: behind.
-    walls: BTreeMap<ReplicaId, i64>,
+    /// What other servers' wall clocks showed when they last connected, and when that was.
+    walls: BTreeMap<ReplicaId, (Time, Mono)>,
 }
 
 impl ClockEstimator {
@@ -43,30 +43,27 @@ impl ClockEstimator {
         }
     }
 
-    /// Records that the cluster has a leader. After that, [`Replica::clock`] no longer jumps to the wall clock.
+    /// Records that the cluster has a leader. After that, [`Replica::clock`] makes only short jumps.
     pub fn led(&mut self) {
         self.led = true;
     }
 }
 
 impl Replica {
-    /// Records how far another server's wall clock (`wall`) is ahead of this server's. `wall` is `Time(0)` if the other
-    /// server's build does not report it.
+    /// Records another server's wall clock. `wall` is `Time(0)` if that server's build does not report it.
     pub(super) fn record_peer_wall(&mut self, id: ReplicaId, wall: Time) {
         if wall != Time(0) {
-            let ahead = i128::from(wall.0) - i128::from(self.now.wall.0);
-            let ahead = ahead.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
-            self.clock_estimator.walls.insert(id, ahead);
+            self.clock_estimator.walls.insert(id, (wall, self.now.mono));
         }
     }
 
     /// The cluster's clock now: the time stamp of the last entry applied here, plus the time since. `Time(0)` before
     /// the first entry.
     ///
-    /// After all servers were down, this sum lacks the downtime, whose length no server knows. So until there is a
-    /// leader again, the result is the wall clock if two conditions hold. A majority of the voters must agree on the
-    /// wall clock, and its lead over the sum must be between [`CLOCK_LEAP_MIN`] and [`CLOCK_LEAP_MAX`], or
-    /// [`SLEEP_MAX`] if the cluster sleeps. A leader corrects smaller differences slowly.
+    /// After a restart, this sum lacks the time between that entry and the start. So the result is the wall clock if a
+    /// majority of the voters agree on it, and it is at least [`CLOCK_LEAP_MIN`] ahead. In a running cluster it may be
+    /// [`CLOCK_OFF_MAX`] ahead, which a leader would make up anyway. After all servers were down it may be
+    /// [`CLOCK_LEAP_MAX`] ahead, or [`SLEEP_MAX`] if the cluster sleeps.
     pub(super) fn clock(&self) -> Time {
         let ClockEstimator { last, at, led, .. } = self.clock_estimator;
         if last == Time(0) {
@@ -77,8 +74,12 @@ impl Replica {
         let clock = Time(last.0.saturating_add(passed));
         let behind = self.now.wall.0.saturating_sub(clock.0);
         let sleeps = self.config.hours.is_some() && self.state.version() >= OUTAGES;
-        let leap_max = if sleeps { SLEEP_MAX } else { CLOCK_LEAP_MAX };
-        let may_leap = !led && rate == 1 && (CLOCK_LEAP_MIN..=leap_max).contains(&behind);
+        let leap_max = match (led, sleeps) {
+            (true, _) => CLOCK_OFF_MAX,
+            (false, true) => SLEEP_MAX,
+            (false, false) => CLOCK_LEAP_MAX,
+        };
+        let may_leap = rate == 1 && (CLOCK_LEAP_MIN..=leap_max).contains(&behind);
         if may_leap && self.voters_share_wall(CLOCK_OFF_MAX.min(behind / 2)) {
             self.now.wall
         } else {
@@ -114,11 +115,14 @@ impl Replica {
         })
     }
 
-    /// True if the wall clocks of a majority of the voters differ from this server's by at most `within` µs.
+    /// True if the wall clocks of a majority of the voters differ from this server's by at most `within` µs. Theirs
+    /// go on by the monotonic clock, so they do not follow a jump of this server's wall clock.
     fn voters_share_wall(&self, within: u64) -> bool {
-        self.state.members.voters().has_majority(|id| {
-            let ahead = self.clock_estimator.walls.get(&id);
-            id == self.config.id || ahead.is_some_and(|ahead| ahead.unsigned_abs() <= within)
-        })
+        let agrees = |(wall, at): &(Time, Mono)| {
+            let theirs = wall.0.saturating_add(self.now.mono.0.saturating_sub(at.0));
+            theirs.abs_diff(self.now.wall.0) <= within
+        };
+        let (voters, walls) = (self.state.members.voters(), &self.clock_estimator.walls);
+        voters.has_majority(|id| id == self.config.id || walls.get(&id).is_some_and(agrees))
     }
 }
