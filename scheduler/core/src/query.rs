@@ -63,9 +63,8 @@ pub trait Query: Debug + Send + Sync + 'static {
     type Output: Debug + Send + 'static;
 
     /// The past visits that [`Query::run`] must see. Without them, it sees neither their jobs nor their documents.
-    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
-        None
-    }
+    /// `None` if the answer depends on no visit, no document of a visit and no ended job.
+    fn lookup(&self, cx: &Context<'_>) -> Option<Lookup>;
 
     /// Computes the answer.
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError>;

@@ -5,6 +5,7 @@ use crate::limits::AUDIT_PAGE_MAX;
 use crate::reply::CommandError;
 use crate::state::cluster::access::{Holder, Secret, SigningKey, Subject};
 use crate::state::cluster::audit::Span;
+use crate::state::past::Lookup;
 
 /// Users, workers and secrets.
 #[derive(Clone, Debug)]
@@ -12,6 +13,10 @@ pub struct GetAccess;
 
 impl Query for GetAccess {
     type Output = AccessView;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let access = cx.state.access();
@@ -47,6 +52,10 @@ pub struct GetAudit {
 impl Query for GetAudit {
     type Output = FetchAudit;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let span = cx.state.audit().span();
         Ok(FetchAudit {
@@ -75,6 +84,10 @@ pub struct IsConfined;
 impl Query for IsConfined {
     type Output = bool;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<bool, CommandError> {
         Ok(cx.state.is_confined(cx.environment))
     }
@@ -86,6 +99,10 @@ pub struct GetHolder(pub Subject);
 
 impl Query for GetHolder {
     type Output = Option<Holder>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.access().holder(&self.0).cloned())
@@ -99,6 +116,10 @@ pub struct GetSecret(pub [u8; 32]);
 impl Query for GetSecret {
     type Output = Option<Secret>;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.access().secret(&self.0).cloned())
     }
@@ -110,6 +131,10 @@ pub struct GetSigningKey;
 
 impl Query for GetSigningKey {
     type Output = Option<SigningKey>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.meta().signing_key)

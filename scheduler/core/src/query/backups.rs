@@ -2,6 +2,7 @@
 
 use super::{Context, Query};
 use crate::reply::CommandError;
+use crate::state::past::Lookup;
 use crate::types::{ClusterId, Time};
 
 /// The cluster's [`Lineage`]; `None` until the cluster has begun.
@@ -23,6 +24,10 @@ pub struct Lineage {
 
 impl Query for GetLineage {
     type Output = Option<Lineage>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Option<Lineage>, CommandError> {
         let meta = cx.state.meta();

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Context, Query};
 use crate::reply::CommandError;
 use crate::state::Totals;
+use crate::state::past::Lookup;
 use crate::types::Time;
 use crate::version::SLEEP;
 
@@ -36,6 +37,10 @@ pub struct GetBalance;
 
 impl Query for GetBalance {
     type Output = Option<(Balance, BTreeMap<String, String>)>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (state, at) = (cx.state, cx.now);

@@ -9,6 +9,7 @@ use crate::state::cluster::access::{Role, Subject};
 use crate::state::cluster::environments::{Environment, Quota};
 use crate::state::cluster::members::Member;
 use crate::state::cluster::settings::Settings;
+use crate::state::past::Lookup;
 use crate::types::{EnvId, Index, ReplicaId};
 use crate::version::Build;
 
@@ -18,6 +19,10 @@ pub struct GetSettings;
 
 impl Query for GetSettings {
     type Output = Settings;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.meta().settings.clone())
@@ -30,6 +35,10 @@ pub struct ListEnvironments;
 
 impl Query for ListEnvironments {
     type Output = Vec<EnvironmentView>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
@@ -64,6 +73,10 @@ pub struct ListTenants;
 impl Query for ListTenants {
     type Output = BTreeMap<String, bool>;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
         let users = state
@@ -87,6 +100,10 @@ pub struct ListMembers;
 
 impl Query for ListMembers {
     type Output = MembersView;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let replication = cx.replication.ok_or_else(|| CommandError::Invalid {

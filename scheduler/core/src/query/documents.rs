@@ -63,6 +63,10 @@ pub struct GetUpload {
 impl Query for GetUpload {
     type Output = FetchDocument;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let GetUpload { name, upload } = self;
         let document = cx

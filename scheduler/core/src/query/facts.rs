@@ -15,6 +15,10 @@ pub struct FactEnvironments;
 impl Query for FactEnvironments {
     type Output = Option<(Time, Vec<String>)>;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let names = cx.state.environments.iter().map(|(_, one)| one.name.clone());
         Ok((cx.state.version() >= WEB).then(|| (cx.now, names.collect())))

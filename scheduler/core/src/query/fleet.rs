@@ -20,6 +20,7 @@ use crate::state::fleet::launches::{ClosureReason, Launch};
 use crate::state::fleet::machines::Machine;
 use crate::state::fleet::policies::PolicyRecord;
 use crate::state::fleet::profile::QuarterRecord;
+use crate::state::past::Lookup;
 use crate::types::{Index, InstanceId, LaunchId, Pool, Time};
 
 /// The buying policy and any freeze or brake, the bought machines that have not ended, and the last launches.
@@ -28,6 +29,10 @@ pub struct GetFleet;
 
 impl Query for GetFleet {
     type Output = FleetView;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (state, now) = (cx.state, cx.now);
@@ -175,6 +180,10 @@ pub struct GetForecast;
 impl Query for GetForecast {
     type Output = ForecastView;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let control = cx.state.control.get();
         let quarters = cx.state.profile.iter();
@@ -208,6 +217,10 @@ pub struct GetDecisions {
 impl Query for GetDecisions {
     type Output = DecisionsView;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let all = cx.state.decisions.iter().rev();
         let asked = all.filter(|(_, one)| self.until.is_none_or(|until| one.at <= until));
@@ -234,6 +247,10 @@ pub struct GetPolicies;
 
 impl Query for GetPolicies {
     type Output = PoliciesView;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let policies = cx.state.policies.iter().rev();

@@ -25,6 +25,10 @@ pub struct GetMoment;
 impl Query for GetMoment {
     type Output = Moment;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Moment, CommandError> {
         let (state, now) = (cx.state, cx.estimated_now);
         let mut pools: BTreeMap<Pool, PoolOffer> = BTreeMap::new();
@@ -170,6 +174,10 @@ impl Topic {
 impl Query for SearchDecisions {
     type Output = Vec<(DecisionKey, Decision)>;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let newest = cx.state.decisions.iter().rev();
         let found = newest
@@ -193,6 +201,10 @@ pub struct ListMachines {
 impl Query for ListMachines {
     /// Each machine with its [`machine_state`]. Its `paid` includes what is not booked yet.
     type Output = Vec<(InstanceId, Machine, &'static str)>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (state, env, terms) = (cx.state, cx.env(), cx.state.terms());

@@ -10,6 +10,7 @@ use crate::plan::fleet::Fleet;
 use crate::plan::market::{Quote, Speed};
 use crate::reply::CommandError;
 use crate::state::fleet::pools::PoolRecord;
+use crate::state::past::Lookup;
 use crate::types::{MicroUsd, Pool, Time};
 
 /// All known capacity pools. Only the answer of a leader has their prices.
@@ -18,6 +19,10 @@ pub struct GetPools;
 
 impl Query for GetPools {
     type Output = PoolsView;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let Context {

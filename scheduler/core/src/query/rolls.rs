@@ -3,6 +3,7 @@
 use super::{Context, Query};
 use crate::reply::CommandError;
 use crate::state::generations::{Generation, GenerationState};
+use crate::state::past::Lookup;
 use crate::state::rolls::{Load, Roll};
 use crate::state::{SessionState, State};
 use crate::types::{InstanceId, Time};
@@ -13,6 +14,10 @@ pub struct GetRolls;
 
 impl Query for GetRolls {
     type Output = RollsView;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(RollsView {
@@ -110,6 +115,10 @@ pub struct GetServerLoad;
 
 impl Query for GetServerLoad {
     type Output = Vec<Load>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.rolls.load().cloned().collect())

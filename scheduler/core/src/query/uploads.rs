@@ -117,6 +117,10 @@ pub struct UploadUsage {
 impl Query for GetUploadUsage {
     type Output = UploadUsage;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<UploadUsage, CommandError> {
         must_know_uploads(cx)?;
         let uploads = &cx.state.uploads;
@@ -189,6 +193,10 @@ pub struct CountDeletions;
 impl Query for CountDeletions {
     type Output = Option<u64>;
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Option<u64>, CommandError> {
         let all = cx.state.uploads.settings.iter();
         Ok((cx.state.version() >= WEB).then(|| all.map(|(_, one)| one.deletions).sum()))
@@ -202,6 +210,10 @@ pub struct GetDeletedUploads(pub u64);
 
 impl Query for GetDeletedUploads {
     type Output = Option<Vec<(String, UploadedFile)>>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.uploads_deleted_after(self.0))

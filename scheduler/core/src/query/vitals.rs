@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Context, Overview, Query};
 use crate::leader::Leader;
 use crate::reply::CommandError;
+use crate::state::past::Lookup;
 use crate::state::visits::REPORT;
 use crate::state::{LimitUse, Purpose, State, Subject};
 use crate::types::{EnvId, JobId, ReplicaId, Time, WorkerId};
@@ -46,15 +47,22 @@ pub struct Undelivered {
     pub age: Duration,
 }
 
-/// The [`Vitals`], and the servers that the leader does not hear.
+/// The [`Vitals`], and the servers that the leader does not hear, except the one that a roll is replacing.
 #[derive(Clone, Debug)]
 pub struct GetVitals;
 
 impl Query for GetVitals {
     type Output = (Vitals, Vec<ReplicaId>);
 
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
-        let members = super::ListMembers.run(cx)?.members;
+        let mut members = super::ListMembers.run(cx)?.members;
+        if let Some(roll) = cx.state.rolls.active() {
+            members.retain(|server| !roll.replaces(&server.member.peer));
+        }
         let silent = members.iter().filter(|one| !one.alive).map(|one| one.id);
         Ok((Vitals::of(cx), silent.collect()))
     }

@@ -7,6 +7,7 @@ use super::{Context, Query};
 use crate::leader::WorkerStatus;
 use crate::leader::failing_workers::WorkerFailures;
 use crate::reply::CommandError;
+use crate::state::past::Lookup;
 use crate::state::work::workers::Worker;
 use crate::types::{EnvId, Index, InstanceId, JobId, WorkerId};
 
@@ -20,6 +21,10 @@ pub struct ListWorkers {
 
 impl Query for ListWorkers {
     type Output = Vec<WorkerView>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
@@ -103,6 +108,10 @@ pub struct GetRunOwner {
 
 impl Query for GetRunOwner {
     type Output = String;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;

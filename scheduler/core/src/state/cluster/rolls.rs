@@ -148,6 +148,18 @@ impl Roll {
         }
     }
 
+    /// True while the roll waits for the new machine of the server with this address for peers.
+    pub fn replaces(&self, peer: &str) -> bool {
+        let Some(Step::Replace { change, .. }) = self.steps.last().map(|record| &record.step) else {
+            return false;
+        };
+        let (host, _) = peer.rsplit_once(':').unwrap_or_default();
+        self.plan
+            .changes
+            .get(*change)
+            .is_some_and(|change| change.address == host)
+    }
+
     /// True once the roll has turned back.
     pub fn goes_back(&self) -> bool {
         self.steps.iter().any(|one| one.step == Step::GoBack)
@@ -299,5 +311,51 @@ impl State {
             RollCommand::Load(load) => self.rolls.add_load(context.at, load),
         }
         Ok(Reply::Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_roll_excuses_only_the_server_that_it_waits_for() {
+        let selection = Selection {
+            template: String::new(),
+            versions: BTreeMap::new(),
+        };
+        let changes = vec![ServerChange {
+            group: String::new(),
+            address: "10.0.0.1".into(),
+            from: selection.clone(),
+            to: selection,
+            switches_template: false,
+        }];
+        let plan = RollPlan {
+            goal: Goal::Release,
+            allows_downtime: false,
+            changes,
+        };
+        let mut roll = Roll {
+            id: 1,
+            by: String::new(),
+            plan,
+            steps: Vec::new(),
+        };
+        let mut after = |step| {
+            roll.steps.push(StepRecord {
+                at: Time(0),
+                step,
+                why: String::new(),
+            });
+            ["10.0.0.1:7411", "10.0.0.10:7411"].map(|peer| roll.replaces(peer))
+        };
+        let replace = Step::Replace {
+            change: 0,
+            machine: InstanceId("i-1".into()),
+            process: 0,
+        };
+        assert_eq!(after(replace), [true, false]);
+        assert_eq!(after(Step::GoBack), [false, false]);
     }
 }

@@ -26,7 +26,8 @@ impl State {
         Take::Visits.of(self.scans_for(env, write, now)?)
     }
 
-    /// `None` if the write depends on no visit that could be past, or become so.
+    /// `None` if the write depends on no visit that could be past, or become so. The matches name every write, so that
+    /// the compiler asks about each new one.
     pub(crate) fn scans_for(&self, env: EnvId, write: &Request, now: Time) -> Option<Vec<Scan>> {
         let id = match write {
             Request::Open(open) => {
@@ -72,9 +73,79 @@ impl State {
                         return Some(scans);
                     }
                 },
-                _ => return None,
+                Command::Upload(UploadCommand::Configure { .. })
+                | Command::Begin { .. }
+                | Command::Open(_)
+                | Command::Append { .. }
+                | Command::Close { .. }
+                | Command::CloseExpired { .. }
+                | Command::Cancel { .. }
+                | Command::WorkerJoined(_)
+                | Command::WorkerLost { .. }
+                | Command::WorkerDrain { .. }
+                | Command::WorkerLeft { .. }
+                | Command::ApplyPlan(_)
+                | Command::RecordResults { .. }
+                | Command::Ping
+                | Command::Settings(_)
+                | Command::AcceptClock { .. }
+                | Command::Expire { .. }
+                | Command::Environment(_)
+                | Command::MemberAdd { .. }
+                | Command::MemberMet { .. }
+                | Command::MemberPromote { .. }
+                | Command::MemberRemove { .. }
+                | Command::MembersSettle
+                | Command::Overdue { .. }
+                | Command::Restore { .. }
+                | Command::FinalizeUpgrade { .. }
+                | Command::MemberBuild { .. }
+                | Command::Scale(_)
+                | Command::LaunchSettled(_)
+                | Command::MachinesObserved(_)
+                | Command::Prices(_)
+                | Command::NeverJoined(_)
+                | Command::SetPolicy { .. }
+                | Command::Freeze { .. }
+                | Command::Thaw
+                | Command::Ban { .. }
+                | Command::QuarterOver { .. }
+                | Command::Measured(_)
+                | Command::Billed(_)
+                | Command::Shadow { .. }
+                | Command::WorkerResume { .. }
+                | Command::UserSet { .. }
+                | Command::UserRevoke { .. }
+                | Command::SecretAdd { .. }
+                | Command::Enrol { .. }
+                | Command::SecretUsed { .. }
+                | Command::AuditCalls(_)
+                | Command::AuditFor { .. }
+                | Command::MemberMove { .. }
+                | Command::DocumentSent { .. }
+                | Command::Revoke { .. }
+                | Command::Delegated { .. }
+                | Command::SetSigningKey { .. }
+                | Command::SignIn { .. }
+                | Command::Sleep(_)
+                | Command::Roll(_)
+                | Command::Past(_)
+                | Command::SignOut { .. } => return None,
             },
-            _ => return None,
+            Request::Drain { .. }
+            | Request::Resume { .. }
+            | Request::Ping
+            | Request::AcceptClock
+            | Request::Settings(_)
+            | Request::Environment(_)
+            | Request::Query { .. }
+            | Request::Hello { .. }
+            | Request::AddMember { .. }
+            | Request::MoveMember(_)
+            | Request::RemoveMember(_)
+            | Request::Join { .. }
+            | Request::Transfer(_)
+            | Request::FinalizeUpgrade(_) => return None,
         };
         Some(Vec::from_iter(self.scan_visit(env, id)))
     }
