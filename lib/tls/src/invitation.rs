@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
 use crate::authority::Authority;
+use crate::authority::CLOCKS_DIFFER;
 use crate::credentials::CredentialsError;
 use crate::files;
 
@@ -99,6 +100,9 @@ impl FromStr for Invitation {
     }
 }
 
+/// Longest life of a server's secret. It yields the authority's key, and nobody can revoke it.
+pub const SERVER_SECRET_LASTS_MAX: Duration = Duration::from_secs(86_400);
+
 impl Authority {
     /// Makes the secret with which the server with this id can join. `lasts` is how long the secret is valid, counted
     /// from `now`.
@@ -129,7 +133,9 @@ impl Authority {
             id.parse().map_err(|_| FORGED)?,
             until.parse().map_err(|_| FORGED)?,
         );
-        if seconds(now) <= until {
+        if until > seconds(now + SERVER_SECRET_LASTS_MAX + CLOCKS_DIFFER) {
+            Err("the token lasts longer than a day; ask for a new one with `rebound operator add`")
+        } else if seconds(now) <= until {
             Ok(id)
         } else {
             Err("the token has expired; ask for a new one with `rebound operator add`")
@@ -218,5 +224,15 @@ mod tests {
         assert_eq!(authority.server_of("k7xjq2", now), None, "a login code");
         let other = Authority::create("c-1").unwrap();
         assert!(other.server_of(&secret, now).unwrap().is_err(), "another cluster");
+    }
+
+    #[test]
+    fn a_servers_secret_for_more_than_a_day_is_refused() {
+        let (authority, now) = (Authority::create("c-1").unwrap(), SystemTime::now());
+        let works = |days: u32| {
+            let secret = authority.server_secret(2, now, SERVER_SECRET_LASTS_MAX * days);
+            authority.server_of(&secret, now) == Some(Ok(2))
+        };
+        assert_eq!([1, 2, 36_500].map(works), [true, false, false]);
     }
 }

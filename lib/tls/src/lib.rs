@@ -33,7 +33,7 @@ pub use credentials::{Credentials, CredentialsError, Trust};
 #[cfg(feature = "grpc")]
 pub use enrol::{EnrolError, Enrolled, WorkerClaims, enrol, renew, root_cause};
 pub use files::write as write_private;
-pub use invitation::{EC2, Invitation, InvitationError};
+pub use invitation::{EC2, Invitation, InvitationError, SERVER_SECRET_LASTS_MAX};
 pub use live::Live;
 pub use name::{Name, NameError, Role, Who};
 #[cfg(feature = "grpc")]

@@ -7,10 +7,11 @@ use rebound_core::codec;
 use rebound_core::limits::SECRET_LASTS_MAX;
 use rebound_core::query::GetAudit;
 use rebound_core::state::access::{Purpose, Subject, secret_id};
+use rebound_core::types::micros;
 use rebound_core::version::REVOCATION;
 use rebound_core::write::{AuditFor, SecretAdd, UserRevoke};
 use rebound_proto::v1;
-use rebound_tls::{Authority, EC2, Role, Who, fingerprint};
+use rebound_tls::{Authority, EC2, Role, SERVER_SECRET_LASTS_MAX, Who, fingerprint};
 
 use crate::authz::{ADMIN, OPERATE, Rule, SIGNED_IN, VISIT};
 use crate::backend::users::{core_role, hash};
@@ -208,6 +209,7 @@ async fn add_token(
     } else {
         // Whoever redeems this secret gets the authority's private key, so the audit log must show this call.
         service.audit(call, &format!("Access/AddToken for server {server}"), "");
+        let lasts = lasts.min(micros(SERVER_SECRET_LASTS_MAX));
         let secret =
             service
                 .authority()?

@@ -28,7 +28,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a server waits for its first certificate.
 const ENROL_WITHIN: Duration = Duration::from_secs(60);
 /// How long a server's invitation is valid if it was written during the creation of the certificate authority.
-const INVITED: Duration = Duration::from_secs(86_400);
+const INVITED: Duration = rebound_tls::SERVER_SECRET_LASTS_MAX;
 
 /// Why a server has no usable credentials.
 #[derive(Debug, thiserror::Error)]
