@@ -397,6 +397,8 @@ impl Node {
     fn follow_members(&mut self) {
         let state = self.replica.state();
         self.users.update(state);
+        let is_rolling = state.rolls.active().is_some();
+        self.roster.conditions().set_rolling(is_rolling);
         let changed = (state.meta().members_changed, state.version());
         if std::mem::replace(&mut self.roster_at, changed) == changed {
             return;

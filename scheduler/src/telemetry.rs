@@ -40,7 +40,7 @@ mod sentences;
 
 pub use facts::events;
 pub use files::{
-    file_failure, files_bytes, files_lack_copies, files_lost, uploads_arriving, uploads_lack_copies,
+    file_failure, files_bytes, files_lack_copies, files_lost, swept, uploads_arriving, uploads_lack_copies,
 };
 pub use latency::latencies;
 pub use reading::Reading;

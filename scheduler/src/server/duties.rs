@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rebound_core::types::ReplicaId;
+use rebound_service::backend::incidents::{self, Failure};
 use rebound_shelf_service::ShelfService;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -50,5 +51,8 @@ pub async fn run_duties(
         duties.shutdown().await;
         server.files.stop_leading().await;
         server.health.clear();
+        for duty in [Failure::FileScrub, Failure::FileSweep, Failure::UploadSweep] {
+            incidents::ended(duty);
+        }
     }
 }

@@ -28,7 +28,7 @@ pub fn files_lost(files: usize) {
     gauge!("rebound_files_lost").set(files as f64);
 }
 
-/// Counts a failure of the file store: `full`, `unavailable`, `damaged` or `sweep`.
+/// Counts a failure of the file store: `full`, `unavailable` or `damaged`.
 pub fn file_failure(kind: &'static str) {
     counter!("rebound_file_failures_total", "kind" => kind).increment(1);
     match kind {
@@ -36,5 +36,34 @@ pub fn file_failure(kind: &'static str) {
         "full" => {}
         "damaged" => incidents::failed(Failure::DamagedCopy),
         _ => incidents::failed(Failure::FileStore),
+    }
+}
+
+/// Counts the failures of one sweep or scrub. One without any ends the alarm of its kind.
+pub fn swept(kind: Failure, failures: usize) {
+    if failures == 0 {
+        incidents::ended(kind);
+    }
+    for _ in 0..failures {
+        counter!("rebound_file_failures_total", "kind" => "sweep").increment(1);
+        incidents::failed(kind);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_whole_sweep_ends_the_alarm_of_its_own_kind() {
+        let alarms_after = |kind, failures| {
+            swept(kind, failures);
+            incidents::recent()
+                .failures()
+                .any(|(name, _)| name == "failed sweeps of uploads")
+        };
+        assert!(alarms_after(Failure::UploadSweep, 10));
+        assert!(alarms_after(Failure::FileSweep, 0));
+        assert!(!alarms_after(Failure::UploadSweep, 0));
     }
 }

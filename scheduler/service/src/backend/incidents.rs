@@ -23,8 +23,11 @@ pub enum Failure {
     DamagedCopy,
     Delivery,
     Facts,
+    FileScrub,
     FileStore,
+    FileSweep,
     Overload,
+    UploadSweep,
 }
 
 impl Failure {
@@ -35,8 +38,11 @@ impl Failure {
             Failure::DamagedCopy => ("damaged copies of files", 1),
             Failure::Delivery => ("reports whose delivery was given up", 1),
             Failure::Facts => ("failures to keep head office's facts", 3),
-            Failure::FileStore => ("failed calls and sweeps of the file store", 10),
+            Failure::FileScrub => ("failed scrubs of the file store", 10),
+            Failure::FileStore => ("failed calls of the file store", 10),
+            Failure::FileSweep => ("failed sweeps of the file store", 10),
             Failure::Overload => ("calls and connections refused under overload", 100),
+            Failure::UploadSweep => ("failed sweeps of uploads", 10),
         }
     }
 }
@@ -102,6 +108,11 @@ pub fn recent() -> Incidents {
 /// Notes a failure.
 pub fn failed(failure: Failure) {
     lock().count(failure, Instant::now());
+}
+
+/// Forgets the failures of a step that has succeeded, or is no longer this server's duty.
+pub fn ended(failure: Failure) {
+    lock().failures.remove(&failure);
 }
 
 /// Notes that a request was refused which `needed` this much room. `what` and `environment` are as in [`LimitUse`].

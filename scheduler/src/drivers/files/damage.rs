@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use rebound_core::types::Time;
+use rebound_service::backend::incidents::Failure;
 use rebound_service::backend::upkeep::Upkeep;
 use rebound_service::backend::{Digest, FileError, Name, NodeError};
 
@@ -192,8 +193,9 @@ impl Scrubbed for Store {
         self.answering = self.files.holders();
         self.files.set_unreadable(faults);
         let saved = self.save(progress).await.map_err(|error| error.to_string());
-        if let Err(why) = outcome.and(saved) {
-            telemetry::file_failure("sweep");
+        let outcome = outcome.and(saved);
+        telemetry::swept(Failure::FileScrub, outcome.is_err().into());
+        if let Err(why) = outcome {
             tracing::warn!(why, "the scrub of the file store is held up; it goes on later");
         }
     }

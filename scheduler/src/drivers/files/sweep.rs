@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::iter;
+use rebound_service::backend::incidents::Failure;
 use rebound_service::backend::{FileError, FileUsage, Name, UsedFiles};
 use tokio::time::Instant;
 
@@ -123,8 +124,8 @@ async fn sweep(
         problems.extend(fill(files, *holder, names, &all).await.err());
     }
     count_unsafe(files, &held, &all);
+    telemetry::swept(Failure::FileSweep, problems.len());
     for why in &problems {
-        telemetry::file_failure("sweep");
         tracing::warn!(why, "the sweep of the file store is incomplete; it is repeated");
     }
     problems.is_empty()

@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use rebound_core::query::ListKeptUploads;
 use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::{Fate, UploadId};
+use rebound_service::backend::incidents::Failure;
 use rebound_service::backend::{ApiError, DIGESTS_MAX, Name, SHARDS, UploadFates};
 use tokio::time::Instant;
 
@@ -63,6 +64,9 @@ pub async fn lead(files: &Files, fates: &dyn UploadFates) {
                 };
                 if !is_covered {
                     let round = round(files, holders, fates).await;
+                    if round.is_done {
+                        telemetry::swept(Failure::UploadSweep, 0);
+                    }
                     telemetry::uploads_lack_copies(Some(round.lacking_copies));
                     least_pause = if is_billed && !round.is_done {
                         EVERY.min(least_pause * 2)
@@ -182,7 +186,7 @@ async fn round(files: &Files, mut holders: Vec<Arc<dyn Holder>>, fates: &dyn Upl
         round.is_done = false;
         // A server that does not answer is reported elsewhere.
         if has_files || files.0.holders.is_bucket() {
-            telemetry::file_failure("sweep");
+            telemetry::swept(Failure::UploadSweep, 1);
             tracing::warn!(
                 why,
                 problems = problems.len(),

@@ -1,6 +1,7 @@
 //! What servers tell each other of themselves: their alarms, and digests of the settings that must be equal.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,9 +16,17 @@ const COUNTS_FOR: Duration = Duration::from_secs(25);
 
 /// The last condition of each server, with this server's own.
 #[derive(Default)]
-pub struct Conditions(Mutex<BTreeMap<ReplicaId, (Instant, v1::ServerCondition)>>);
+pub struct Conditions {
+    servers: Mutex<BTreeMap<ReplicaId, (Instant, v1::ServerCondition)>>,
+    is_rolling: AtomicBool,
+}
 
 impl Conditions {
+    /// Says whether a roll is under way. It changes one server after the other, so their settings may differ.
+    pub fn set_rolling(&self, is_rolling: bool) {
+        self.is_rolling.store(is_rolling, Ordering::Relaxed);
+    }
+
     /// Replaces a server's condition.
     pub fn record(&self, server: ReplicaId, condition: v1::ServerCondition) {
         self.current().insert(server, (Instant::now(), condition));
@@ -43,6 +52,9 @@ impl Conditions {
                     .push(server.0.to_string());
             }
         }
+        if self.is_rolling.load(Ordering::Relaxed) {
+            settings.clear();
+        }
         for (name, values) in settings.into_iter().filter(|(_, values)| values.len() > 1) {
             let mut groups: Vec<String> = values.values().map(|servers| servers.join(", ")).collect();
             groups.sort();
@@ -64,7 +76,7 @@ impl Conditions {
     }
 
     fn current(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, (Instant, v1::ServerCondition)>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, (at, _)| at.elapsed() < COUNTS_FOR);
         all
     }
@@ -88,6 +100,10 @@ mod tests {
         };
         assert!(tell(1, Some("b")).is_empty() && tell(2, None).is_empty());
         assert_eq!(tell(3, Some("a")), ["sleep differs: servers 1 against 3"]);
+        conditions.set_rolling(true);
+        assert!(tell(3, Some("a")).is_empty(), "a roll explains it");
+        conditions.set_rolling(false);
+        assert_eq!(tell(3, Some("a")).len(), 1);
         assert!(tell(3, Some("b")).is_empty());
     }
 }
