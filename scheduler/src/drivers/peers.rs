@@ -449,10 +449,10 @@ fn keepalive(roster: &Roster, told: &mut (Instant, Option<v1::ServerCondition>))
 impl PeerStream {
     async fn run(self, mut outbox: Outbox) {
         let mut pause = PAUSE_MIN;
-        let mut said = String::new();
+        let (mut said, mut other) = (String::new(), None);
         loop {
             let begun = Instant::now();
-            let Err(why) = self.stream(&mut outbox).await else {
+            let Err(why) = self.stream(&mut outbox, other.clone()).await else {
                 return;
             };
             if begun.elapsed() > PAUSE_MAX {
@@ -461,10 +461,12 @@ impl PeerStream {
             if self.beats {
                 self.health.failed(&why);
             }
-            if why != said {
+            if why != said && other.is_none() {
                 tracing::info!(peer = %self.id, stream = self.name, %why, "peer stream ended");
                 said = why;
             }
+            // A follower learns of the leader's move only after it has answered the leader. So try both addresses in turn.
+            other = self.roster.other_address(self.id).filter(|_| other.is_none());
             let jitter = rand::rng().random_range(0.5..1.0);
             self.health.pause(pause.mul_f64(jitter)).await;
             pause = (pause * 2).min(PAUSE_MAX);
@@ -480,8 +482,8 @@ impl PeerStream {
     }
 
     /// Runs one stream to another server until it ends. `Ok` when nothing more will be sent to that server.
-    async fn stream(&self, outbox: &mut Outbox) -> Result<(), String> {
-        let Some(address) = self.roster.peer_address(self.id) else {
+    async fn stream(&self, outbox: &mut Outbox, address: Option<String>) -> Result<(), String> {
+        let Some(address) = address.or_else(|| self.roster.peer_address(self.id)) else {
             return Err("its address is not known any more".to_owned());
         };
         let mut client = client(&address, self.id, self.roster.security()).await?;

@@ -53,6 +53,8 @@ struct Inner {
     moved: Vec<Founder>,
     /// Servers that the state does not list yet, as their hello messages describe them.
     contacts: BTreeMap<ReplicaId, Founder>,
+    /// The address for peers that each server has named in its last hello.
+    announced: BTreeMap<ReplicaId, String>,
     /// Incarnation (the random number of the data directory) of each server that has connected. A server that
     /// reconnects with a different incarnation is refused, unless the state lists the new incarnation.
     met: BTreeMap<ReplicaId, u64>,
@@ -214,6 +216,7 @@ impl Roster {
             }
             inner.met.insert(said.id, known);
         }
+        inner.announced.insert(said.id, said.peer.clone());
         let is_new = !inner.members.contains_key(&said.id) && inner.contacts.len() < CONTACTS_MAX;
         if is_new && inner.contacts.insert(said.id, said.clone()) != Some(said) {
             drop(inner);
@@ -240,6 +243,13 @@ impl Roster {
         let inner = self.inner();
         let known = inner.members.get(&id).map(|member| member.peer.clone());
         known.or_else(|| inner.contacts.get(&id).map(|contact| contact.peer.clone()))
+    }
+
+    /// The address that a member has named for itself, if the state has another one. Either may be out of date.
+    pub fn other_address(&self, id: ReplicaId) -> Option<String> {
+        let inner = self.inner();
+        let (announced, member) = (inner.announced.get(&id)?, inner.members.get(&id)?);
+        (*announced != member.peer).then(|| announced.clone())
     }
 
     /// The address at which clients reach a server; empty if the server is unknown.
@@ -269,6 +279,8 @@ impl Roster {
         let inner = self.inner();
         let known = inner.members.get(&to).map(|member| member.incarnation);
         let Versions { oldest, newest } = self.build.versions;
+        // This server may have learnt of its own move only after its start.
+        let stored = inner.members.get(&self.own.id).map(|member| &member.peer);
         v1::PeerHello {
             cluster: self.cluster.clone(),
             from: self.own.id.0,
@@ -276,7 +288,7 @@ impl Roster {
             incarnation: self.own.incarnation,
             protocol_min: PEER_PROTOCOL,
             protocol_max: PEER_PROTOCOL,
-            peer_address: self.own.peer.clone(),
+            peer_address: stored.unwrap_or(&self.own.peer).clone(),
             client_address: self.own.client.clone(),
             to_incarnation: known.unwrap_or_default(),
             build: self.build.name.clone(),

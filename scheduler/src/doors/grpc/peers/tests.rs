@@ -278,3 +278,18 @@ async fn of_two_processes_with_one_disk_the_second_is_told_who_and_where() {
     };
     assert_eq!(refused_for_good(&twin(&proven)), Some(Kind::Twin));
 }
+
+#[tokio::test]
+async fn a_server_that_has_missed_a_move_calls_the_address_in_the_hello() {
+    let (service, _inbox) = service(&state([]));
+    let moved = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let peer_address = moved.local_addr().unwrap().to_string();
+    service
+        .handshake(Some(v1::PeerHello {
+            peer_address,
+            ..hello(2)
+        }))
+        .unwrap();
+    let called = tokio::time::timeout(Duration::from_secs(60), moved.accept()).await;
+    called.expect("it calls the new address").unwrap();
+}
