@@ -31,12 +31,12 @@ where
     move |error| format!("{request}: {}", RequestFailure::of(&error).why)
 }
 
-fn filter(name: &str, values: &[&str]) -> Filter {
+pub(crate) fn filter(name: &str, values: &[&str]) -> Filter {
     let values = values.iter().map(ToString::to_string).collect();
     Filter::builder().name(name).set_values(Some(values)).build()
 }
 
-fn tag<'a>(tags: &'a [Tag], key: &str) -> Option<&'a str> {
+pub(crate) fn tag<'a>(tags: &'a [Tag], key: &str) -> Option<&'a str> {
     tags.iter().find(|one| one.key() == Some(key))?.value()
 }
 
@@ -87,7 +87,7 @@ impl Ec2 {
 }
 
 impl RegionClient {
-    async fn groups(&self, of_servers: Filter) -> Result<Vec<Group>, String> {
+    pub(crate) async fn groups(&self, of_servers: Filter) -> Result<Vec<Group>, String> {
         let request = self.client.describe_launch_templates().filters(of_servers);
         let pages = request
             .max_results(TEMPLATES_PAGE)

@@ -133,6 +133,55 @@ async fn the_cluster_gets_what_other_machines_leave_of_a_quota() {
     assert_eq!(allowed, [("L-34B43A08", 5), ("L-1216C47A", 3)]);
 }
 
+/// What the cluster may use of each quota that it can read before the answers end.
+async fn allowed(wire: &Wire) -> Vec<(&'static str, u32)> {
+    let quotas = ec2(wire).await.read_quotas().await.into_iter().flatten();
+    quotas.map(|quota| (quota.id.code(), quota.allowed)).collect()
+}
+
+#[tokio::test]
+async fn standard_quotas_come_first_and_outlast_throttling() {
+    let throttled = Answer::Says(400, r#"{"__type": "TooManyRequestsException"}"#.to_owned());
+    let wire = Wire::start([running("t3.small", 1), throttled, quota(5.0), quota(5.0)]).await;
+    assert_eq!(allowed(&wire).await, [("L-34B43A08", 5), ("L-1216C47A", 3)]);
+    assert_eq!(wire.asked()[0]["MaxResults"], "1000");
+}
+
+#[tokio::test]
+async fn each_server_keeps_the_quota_for_its_largest_size_also_while_it_is_away() {
+    let tag = |key: &str, value: &str| format!("<item><key>rebound-{key}</key><value>{value}</value></item>");
+    let set = |name: &str, item: &str| format!("<{name}><item>{item}</item></{name}>");
+    let server = format!(
+        "<instanceType>c5.large</instanceType><tagSet>{}</tagSet>",
+        tag("servers-of", "shelf")
+    );
+    let templates = ["1", "2"].map(|id| {
+        let tags = ["group", "address", "size"].map(|key| tag(key, id)).concat();
+        format!("<launchTemplateId>lt-{id}</launchTemplateId><tagSet>{tags}</tagSet>")
+    });
+    let mut answers = vec![
+        said(
+            "DescribeInstances",
+            &set("reservationSet", &set("instancesSet", &server)),
+        ),
+        said(
+            "DescribeLaunchTemplates",
+            &set("launchTemplates", &templates.join("</item><item>")),
+        ),
+    ];
+    for kind in ["c5.large", "c5.xlarge", "c5.large", "c5.large"] {
+        let data = format!("<launchTemplateData><instanceType>{kind}</instanceType></launchTemplateData>");
+        let version = format!("<versionNumber>1</versionNumber>{data}");
+        answers.push(said(
+            "DescribeLaunchTemplateVersions",
+            &set("launchTemplateVersionSet", &version),
+        ));
+    }
+    answers.extend([quota(16.0), quota(16.0)]);
+    let wire = Wire::start(answers).await;
+    assert_eq!(allowed(&wire).await, [("L-34B43A08", 16), ("L-1216C47A", 10)]);
+}
+
 /// The findings of a check for a policy that allows this many vCPUs.
 async fn found(answers: Vec<Answer>, vcpus: u32) -> Vec<Finding> {
     let wire = Wire::start(answers).await;
