@@ -269,7 +269,8 @@ resource "aws_autoscaling_group" "server" {
   for_each           = local.places
   name               = each.value.name
   availability_zones = [aws_subnet.server[each.key].availability_zone]
-  min_size           = 1
+  min_size           = var.sleep == null ? 1 : 0
+  desired_capacity   = 1
   max_size           = 1
   enabled_metrics    = ["GroupDesiredCapacity", "GroupInServiceInstances"]
 
@@ -298,8 +299,9 @@ resource "aws_autoscaling_group" "server" {
   }
 
   lifecycle {
-    # The leader chooses the template. An apply at night must not wake a cluster that sleeps.
-    ignore_changes = [launch_template, min_size]
+    # The leader chooses the template. An apply at night must not wake a cluster that sleeps, unless it removes
+    # `sleep`: the higher `min_size` then starts the machine.
+    ignore_changes = [launch_template, desired_capacity]
   }
 
   # All that a machine needs to boot.
@@ -323,10 +325,10 @@ resource "aws_autoscaling_schedule" "server" {
 
   # Other hours make another action. An update would send the stored `start_time` again, and act once more at the old time.
   autoscaling_group_name = aws_autoscaling_group.server[each.value.place].name
-  scheduled_action_name  = "${each.value.action}-${substr(sha256(jsonencode(var.sleep)), 0, 8)}"
+  scheduled_action_name  = "${each.value.action}-at-${substr(sha256(jsonencode(var.sleep)), 0, 8)}"
   recurrence             = var.sleep[each.value.action]
   time_zone              = var.sleep.time_zone
-  min_size               = each.value.size
+  min_size               = 0
   desired_capacity       = each.value.size
   max_size               = 1
 }

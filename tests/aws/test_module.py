@@ -281,6 +281,10 @@ def test_every_option_is_applied_and_taken_down(account, module, tmp_path):
     asleep = {"MinSize": 0, "DesiredCapacity": 0, "LaunchTemplate": larger}
     groups.update_auto_scaling_group(AutoScalingGroupName=f"{name}-server-1", **asleep)
     assert module.plan() == {}
+    assert {action["MinSize"] for action in actions} == {0}
+    # Without `sleep`, nothing else would wake it.
+    awake = module.planned("aws_autoscaling_group.server", sleep=None)
+    assert awake['aws_autoscaling_group.server["1"]']["min_size"] == 1
 
     module.destroy()
     assert {region: audit.contents(account, region) - had for region, had in before.items()} == {
