@@ -94,6 +94,8 @@ replace_the_server() {
 }
 
 verify_a_backup() {
+  # `rebound` reads no profile with SSO. Version 1 of `aws` lacks this command.
+  if keys=$(aws configure export-credentials --format env 2>/dev/null); then eval "$keys"; fi
   rebound operator backup verify "$(tofu output -json backups | jq -r '.[]')" --region "$AWS_REGION"
 }
 

@@ -320,6 +320,13 @@ def test_any_time_can_be_restored_and_no_damage_goes_unnoticed(site: Site) -> No
     with spoilt(photo, lambda _: others[1].read_bytes()):
         assert photo.name in refusal(*site.verify())
 
+    # A piece that cannot be read may be whole, so nobody is told to give it up.
+    aside = log[-1].rename(site.folder / "aside")
+    log[-1].symlink_to(site.folder)
+    said = refusal(*site.verify())
+    assert log[-1].name in said and "--index" not in said and "is damaged" not in said
+    aside.replace(log[-1])
+
     # A hole in the log stops a restore, until the operator asks for what comes before it. A lost photo only warns.
     (server,) = site.configure(1, "").servers
     restore = ["restore", site.place, "--key", site.key, "--config", server.config]

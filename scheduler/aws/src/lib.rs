@@ -9,11 +9,13 @@ use aws_credential_types::provider::error::CredentialsError;
 
 mod access;
 pub mod allowlist;
+mod error;
 pub mod s3;
 pub mod sns;
 
 pub use access::{Access, Proxy, REQUEST_TIMEOUT};
 pub use aws_config::SdkConfig;
+pub use error::AwsError;
 
 /// The text from [`chain`] begins with this if a request was not sent because no credentials could be loaded.
 pub const CREDENTIALS: &str = "credentials: ";

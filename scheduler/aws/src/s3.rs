@@ -15,7 +15,7 @@ use aws_smithy_checksums::ChecksumAlgorithm;
 use aws_smithy_checksums::http::{CHECKSUM_ALGORITHMS_IN_PRIORITY_ORDER, HttpChecksum};
 use bytes::Bytes;
 
-use crate::{Access, chain};
+use crate::{Access, AwsError, chain};
 
 mod account;
 mod objects;
@@ -145,17 +145,18 @@ impl Buckets {
     ///
     /// # Errors
     ///
-    /// An error message that says why the request cannot be signed. Usually there are no credentials.
-    pub async fn url(&self, bucket: &str, key: &str) -> Result<PresignedRequest, String> {
+    /// Why the request cannot be signed. Usually there are no credentials.
+    pub async fn url(&self, bucket: &str, key: &str) -> Result<PresignedRequest, AwsError> {
         let region = self.region(bucket);
         let client = self.client(&region).await;
-        let good = PresigningConfig::expires_in(GOOD_FOR).map_err(|error| error.to_string())?;
+        let good =
+            PresigningConfig::expires_in(GOOD_FOR).map_err(|error| AwsError::Refused(error.to_string()))?;
         let (key, version) = key_and_version(key);
         let request = client.get_object().bucket(bucket).key(key);
         let request = request.set_version_id(version.map(str::to_owned));
         let request = request.checksum_mode(ChecksumMode::Enabled);
         let request = request.presigned(good).await;
-        let request = request.map_err(|error| chain(&error))?;
+        let request = request?;
         let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         Ok(PresignedRequest {
             url: request.uri().to_owned(),
@@ -166,11 +167,7 @@ impl Buckets {
 
     /// Uploads an object with its checksum and returns `None`. If the key already exists, returns the existing object
     /// instead.
-    ///
-    /// # Errors
-    ///
-    /// An error message that describes the failed request to S3.
-    pub async fn put_once(&self, bucket: &str, key: &str, body: &[u8]) -> Result<Option<Bytes>, String> {
+    pub async fn put_once(&self, bucket: &str, key: &str, body: &[u8]) -> Result<Option<Bytes>, AwsError> {
         let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key).if_none_match("*");
             request.body(ByteStream::from(body.to_vec())).send()
@@ -181,15 +178,19 @@ impl Buckets {
                 let first = self.send(bucket, |client| {
                     client.get_object().bucket(bucket).key(key).send()
                 });
-                let first = first.await.map_err(|error| chain(&error))?.body.collect().await;
-                Ok(Some(first.map_err(|error| chain(&error))?.into_bytes()))
+                let first = first.await?.body.collect().await;
+                Ok(Some(
+                    first
+                        .map_err(|error| AwsError::Unreachable(chain(&error)))?
+                        .into_bytes(),
+                ))
             }
-            Err(error) => Err(chain(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// Writes an object, whether or not it exists.
-    pub async fn replace(&self, bucket: &str, key: &str, body: &[u8]) -> Result<(), String> {
+    pub async fn replace(&self, bucket: &str, key: &str, body: &[u8]) -> Result<(), AwsError> {
         self.write(bucket, key, Bytes::copy_from_slice(body)).await
     }
 

@@ -2,7 +2,7 @@
 
 use aws_sdk_sns::Client;
 
-use crate::{Access, chain};
+use crate::{Access, AwsError};
 
 /// SNS takes subjects of fewer than 100 characters.
 const SUBJECT_MAX: usize = 99;
@@ -26,8 +26,9 @@ pub fn region_of(topic: &str) -> Option<&str> {
 /// # Errors
 ///
 /// Why SNS does not have it.
-pub async fn publish(access: &Access, topic: &str, subject: &str, message: &str) -> Result<(), String> {
-    let region = region_of(topic).ok_or_else(|| format!("{topic} is not the ARN of a topic"))?;
+pub async fn publish(access: &Access, topic: &str, subject: &str, message: &str) -> Result<(), AwsError> {
+    let region =
+        region_of(topic).ok_or_else(|| AwsError::Refused(format!("{topic} is not the ARN of a topic")))?;
     let printable = |one: char| if one.is_ascii_graphic() { one } else { ' ' };
     let subject: String = subject.chars().map(printable).take(SUBJECT_MAX).collect();
     let client = Client::new(&access.load(region).await);
@@ -36,5 +37,5 @@ pub async fn publish(access: &Access, topic: &str, subject: &str, message: &str)
         .topic_arn(topic)
         .subject(subject)
         .message(message);
-    request.send().await.map(drop).map_err(|error| chain(&error))
+    request.send().await.map(drop).map_err(AwsError::from)
 }

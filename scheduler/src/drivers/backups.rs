@@ -1,5 +1,5 @@
 //! Automatic backups as they lie in a place, which is a bucket or a folder. The task `tasks::backups` writes them.
-//! Start with [`restore`]. Errors are messages for people.
+//! Start with [`restore`]. A [`PlaceError`] tells damage from a fault that may pass.
 //!
 //! A place alone is enough for a restore. Each cluster that writes there has a folder of its own, its [`History`]:
 //!
@@ -18,6 +18,7 @@
 //! All but the key, the head and the lists are *pieces*: compressed with zstd, and then encrypted with age.
 
 mod cipher;
+mod error;
 mod files;
 mod folder;
 mod history;
@@ -29,6 +30,7 @@ mod storage;
 mod versions;
 
 pub use cipher::Cipher;
+pub use error::{PlaceError, if_whole};
 pub use files::FileList;
 pub use history::{History, Summary, summaries};
 pub use keys::{KEY, Opener, Sealer};

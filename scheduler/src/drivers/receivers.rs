@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use rebound_aws::allowlist::{self, Refusal};
 use rebound_aws::s3::Buckets;
-use rebound_aws::{Access, Proxy, chain, sns};
+use rebound_aws::{Access, AwsError, Proxy, chain, sns};
 use rebound_service::backend::{DailySettings, Digest, Receivers, SendError};
 use rebound_text::hide_signature;
 use reqwest::header::RETRY_AFTER;
@@ -141,7 +141,8 @@ impl Receivers for ReportReceivers {
     }
 
     async fn publish(&self, topic: &str, subject: &str, text: &str) -> Result<(), SendError> {
-        Ok(sns::publish(&self.access, topic, subject, text).await?)
+        let published = sns::publish(&self.access, topic, subject, text).await;
+        published.map_err(|error| error.to_string().into())
     }
 
     fn check(&self, url: &str) -> Result<(), String> {
@@ -182,9 +183,9 @@ impl Receivers for ReportReceivers {
     }
 }
 
-fn not_taken(detail: String) -> SendError {
+fn not_taken(error: AwsError) -> SendError {
     SendError {
-        detail,
+        detail: error.to_string(),
         ..SendError::from("the bucket did not take the copy".to_owned())
     }
 }

@@ -18,6 +18,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::config::{Config, StoreConfig};
 use crate::drivers::backup::{BackupError, BackupReader};
+use crate::drivers::backups::PlaceError;
 use crate::drivers::files::absent;
 use crate::drivers::store::identity::Identity;
 use crate::drivers::store::staging::StagedSnapshot;
@@ -45,13 +46,13 @@ pub enum RestoreError {
     #[error("--token: must be 1 to {TOKEN_BYTES_MAX} letters, digits or hyphens")]
     Token,
     /// The backups cannot be restored, for this reason.
-    #[error("{0}")]
-    Failed(String),
+    #[error(transparent)]
+    Failed(#[from] PlaceError),
 }
 
 impl From<String> for RestoreError {
     fn from(why: String) -> RestoreError {
-        RestoreError::Failed(why)
+        RestoreError::Failed(why.into())
     }
 }
 

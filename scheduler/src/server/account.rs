@@ -43,7 +43,8 @@ impl ThisAccount {
     async fn buckets(&self) -> Result<Vec<Resource>, String> {
         let deadline = Instant::now() + BUCKETS_TIMEOUT;
         let all = timeout_at(deadline, self.buckets.all(RESOURCES_MAX)).await;
-        let all = all.map_err(|_| format!("no complete answer within {BUCKETS_TIMEOUT:?}"))??;
+        let all = all.map_err(|_| format!("no complete answer within {BUCKETS_TIMEOUT:?}"))?;
+        let all = all.map_err(|error| error.to_string())?;
         let bucket = |(id, region): (String, Option<String>)| async move {
             let tags = timeout_at(deadline, self.buckets.tags(&id)).await;
             Resource {

@@ -200,6 +200,7 @@ async fn restore_from_place(staged: &Config, backup: &RestoreConfig, token: &str
     let source = Source {
         place: backup.place(),
         opened: None,
+        on_wait: None,
         key: None,
         cluster: backup.cluster.clone(),
         until: Until::of(backup.at, backup.index),

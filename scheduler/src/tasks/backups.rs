@@ -20,7 +20,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::config::{Config, PlaceConfig, TlsMode};
 use crate::drivers::backups::{
-    AUTHORITY, HEAD, Head, History, KEY, Opener, PIECE_BYTES, Place, Sealer, Segment, TestOutcome, blocking,
+    AUTHORITY, HEAD, Head, History, KEY, Opener, PIECE_BYTES, Place, PlaceError, Sealer, Segment,
+    TestOutcome, blocking,
 };
 use crate::drivers::credentials::KeptAuthority;
 use crate::drivers::files::Files;
@@ -38,7 +39,7 @@ mod test;
 pub use health::Health;
 use health::Step;
 pub use last_round::LastRound;
-pub use places::{ConfiguredPlaces, Findings, Places};
+pub use places::{ConfiguredPlaces, Findings, Places, UNREACHABLE};
 pub use promises::follow;
 use promises::identity_path;
 
@@ -97,7 +98,7 @@ async fn serve(server: &Sources, settings: &PlaceConfig, testing: &Mutex<()>) {
         server.health.note(
             url,
             Step::Open,
-            opened.as_ref().map(|_| ()).map_err(String::clone),
+            opened.as_ref().map(|_| ()).map_err(PlaceError::clone),
         );
         match opened {
             Ok(Some(copier)) => {
@@ -122,7 +123,7 @@ async fn serve(server: &Sources, settings: &PlaceConfig, testing: &Mutex<()>) {
                     "server {} does not find the cluster's backups in {url}. Mount or share it, or begin anew there with `rebound operator backup accept {url}`",
                     server.config.server
                 );
-                server.health.note(url, Step::Identity, Err(why));
+                server.health.note(url, Step::Identity, Err(why.into()));
                 let is_accepted = timeout(pause, server.accepted(url)).await.is_ok();
                 pause = if is_accepted {
                     PAUSE
@@ -166,13 +167,13 @@ impl Sources {
     }
 
     /// Fails unless a majority confirms that this server leads.
-    async fn lineage(&self) -> Result<Lineage, String> {
+    async fn lineage(&self) -> Result<Lineage, PlaceError> {
         loop {
             let read = self
                 .node
                 .read(self.origin(), Consistency::Current, GetLineage)
                 .await;
-            if let (Some(lineage), _) = read.map_err(|error| error.to_string())? {
+            if let (Some(lineage), _) = read.map_err(|error| PlaceError::Unreachable(error.to_string()))? {
                 return Ok(lineage);
             }
             sleep(PAUSE).await;
@@ -180,7 +181,7 @@ impl Sources {
     }
 
     /// The entries after `after`, up to `last` or to the size of a piece. Empty if this server lacks the first of them.
-    async fn entries(&self, after: Index, last: Index) -> Result<Vec<Bytes>, String> {
+    async fn entries(&self, after: Index, last: Index) -> Result<Vec<Bytes>, PlaceError> {
         let disk = self.disk.upgrade().ok_or("this server is stopping")?;
         blocking(move || disk.entries(after + 1, last, PIECE_BYTES)).await
     }
@@ -231,10 +232,13 @@ impl<'a> Copier<'a> {
         testing: &'a Mutex<()>,
         lineage: &Lineage,
         promised: Option<u64>,
-    ) -> Result<Option<Copier<'a>>, String> {
+    ) -> Result<Option<Copier<'a>>, PlaceError> {
         let place = server.places.open(settings)?;
         let history = History::new(&place, &History::id_of(&lineage.cluster, lineage.founded));
-        let found = history.head().await?;
+        let found = match history.head().await {
+            Err(PlaceError::Damaged(why)) => Err(why),
+            head => Ok(head?),
+        };
         let said = found.as_ref().ok().and_then(|head| head.identity);
         let identity = promised.or(said).unwrap_or_else(|| server.host.wall_us());
         let is_marked = promised.is_some() && history.folder.has(&identity_path(identity)).await?;
@@ -256,7 +260,9 @@ impl<'a> Copier<'a> {
         let head = found.unwrap_or_else(|why| {
             tracing::info!(why, "backups begin with a full one");
             if promised.is_some() {
-                server.health.note(&settings.url, Step::State, Err(why));
+                server
+                    .health
+                    .note(&settings.url, Step::State, Err(PlaceError::Damaged(why)));
             }
             let ancestors = lineage
                 .ancestors
@@ -269,19 +275,21 @@ impl<'a> Copier<'a> {
             }
         });
         if !sealer.recipients().contains(&head.recipient) {
-            return Err(format!(
+            return Err(PlaceError::Local(format!(
                 "{} is encrypted for another key, {}; put that key back, or name a new place",
                 history.folder, head.recipient
-            ));
+            )));
         }
         if head.index > server.node.status().status.applied {
-            return Err(format!(
+            return Err(PlaceError::Local(format!(
                 "{} has entries that this cluster lacks: another cluster was restored with the same token. Name a new place",
                 history.folder
-            ));
+            )));
         }
         if let Some(TestOutcome::Failed(why)) = head.test.as_ref().map(|test| &test.outcome) {
-            server.health.note(&settings.url, Step::Test, Err(why.clone()));
+            server
+                .health
+                .note(&settings.url, Step::Test, Err(why.as_str().into()));
         }
         Ok(Some(Copier {
             server,
@@ -302,12 +310,12 @@ impl<'a> Copier<'a> {
         }))
     }
 
-    fn note(&self, step: Step, outcome: Result<(), String>) {
+    fn note(&self, step: Step, outcome: Result<(), PlaceError>) {
         self.server.health.note(&self.settings.url, step, outcome);
     }
 
     /// Changes the head, if the place accepts the new one.
-    async fn update_head(&self, change: impl FnOnce(&mut Head)) -> Result<(), String> {
+    async fn update_head(&self, change: impl FnOnce(&mut Head)) -> Result<(), PlaceError> {
         self.check_place().await?;
         let mut head = self.head.lock().await;
         let mut next = head.clone();
@@ -356,7 +364,7 @@ impl<'a> Copier<'a> {
         }
     }
 
-    async fn copy_entries(&self) -> Result<Copied, String> {
+    async fn copy_entries(&self) -> Result<Copied, PlaceError> {
         if !self.is_same_place().await? {
             return Ok(Copied::PlaceIsEmptied);
         }
@@ -405,7 +413,7 @@ impl<'a> Copier<'a> {
         Ok(Copied::Log)
     }
 
-    async fn write_segment(&self, entries: Vec<Bytes>, digest: Option<u128>) -> Result<(), String> {
+    async fn write_segment(&self, entries: Vec<Bytes>, digest: Option<u128>) -> Result<(), PlaceError> {
         let segment = Segment::new(entries, digest);
         let (path, content) = blocking(move || segment.to_piece()).await?;
         self.check_mount().await?;
@@ -414,7 +422,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Copies the certificate authority, unless the place has it. While a test fails, that copy may be why.
-    async fn copy_authority(&self) -> Result<(), String> {
+    async fn copy_authority(&self) -> Result<(), PlaceError> {
         let mut copied = self.authority.lock().await;
         let config = self.server.config.clone();
         if config.tls.mode == TlsMode::Off {
@@ -438,7 +446,7 @@ impl<'a> Copier<'a> {
     }
 
     /// The cluster's time, if this server still leads.
-    async fn now(&self) -> Result<Time, String> {
+    async fn now(&self) -> Result<Time, PlaceError> {
         Ok(self.server.lineage().await?.now)
     }
 }

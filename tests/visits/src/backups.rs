@@ -9,7 +9,9 @@ use bytes::Bytes;
 use rebound_core::types::{Index, SECOND};
 use rebound_scheduler::Config;
 use rebound_scheduler::config::PlaceConfig;
-use rebound_scheduler::drivers::backups::{self, Authority, Cipher, Place, Recovery, Source, Storage, Until};
+use rebound_scheduler::drivers::backups::{
+    self, Authority, Cipher, Place, PlaceError, Recovery, Source, Storage, Until,
+};
 use rebound_scheduler::drivers::files::OfflineFiles;
 use rebound_scheduler::tasks::backups::{Findings, Places};
 use rebound_service::backend::{Digest, Name, SHARDS};
@@ -26,9 +28,13 @@ pub struct Vault {
 }
 
 impl Vault {
-    async fn call<T>(&self, effect: impl FnOnce(&mut Objects) -> T) -> Result<T, String> {
+    async fn call<T>(&self, effect: impl FnOnce(&mut Objects) -> T) -> Result<T, PlaceError> {
         match &self.process {
-            Some(process) => self.device.call(process, 20 * SECOND, effect).await,
+            Some(process) => self
+                .device
+                .call(process, 20 * SECOND, effect)
+                .await
+                .map_err(PlaceError::Unreachable),
             None => Ok(effect(&mut self.device.objects())),
         }
     }
@@ -40,32 +46,32 @@ impl Storage for Vault {
         format!("s3://backups/{key}")
     }
 
-    async fn put(&self, key: String, content: Bytes) -> Result<(), String> {
+    async fn put(&self, key: String, content: Bytes) -> Result<(), PlaceError> {
         self.call(|all| all.insert(key.clone(), content)).await?;
         note("a piece is saved", key);
         self.process.as_ref().unwrap().step("save a piece").await;
         Ok(())
     }
 
-    async fn put_secret_once(&self, key: String, content: Bytes, _: &str) -> Result<(), String> {
+    async fn put_secret_once(&self, key: String, content: Bytes, _: &str) -> Result<(), PlaceError> {
         self.call(|all| _ = all.entry(key).or_insert(content)).await
     }
 
-    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, String> {
+    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, PlaceError> {
         let found = self.call(|all| all.get(&key).cloned()).await?;
-        self.device.gives(&key)?;
+        self.device.gives(&key).map_err(PlaceError::Refused)?;
         Ok(found.map(|content| self.device.as_read(content).to_vec()))
     }
 
-    async fn has(&self, key: String) -> Result<bool, String> {
+    async fn has(&self, key: String) -> Result<bool, PlaceError> {
         self.call(|all| all.contains_key(&key)).await
     }
 
-    async fn list(&self, prefix: String) -> Result<Vec<String>, String> {
+    async fn list(&self, prefix: String) -> Result<Vec<String>, PlaceError> {
         self.call(|all| keys(all, &prefix)).await
     }
 
-    async fn folders(&self, prefix: String) -> Result<Vec<String>, String> {
+    async fn folders(&self, prefix: String) -> Result<Vec<String>, PlaceError> {
         let keys = self.list(prefix.clone()).await?;
         let folder = |key: &String| Some(key[prefix.len()..].split_once('/')?.0.to_owned());
         Ok(Vec::from_iter(BTreeSet::from_iter(
@@ -73,7 +79,7 @@ impl Storage for Vault {
         )))
     }
 
-    async fn delete(&self, key: String) -> Result<(), String> {
+    async fn delete(&self, key: String) -> Result<(), PlaceError> {
         self.call(|all| all.remove(&key)).await?;
         note("a piece expires", key);
         Ok(())
@@ -82,15 +88,18 @@ impl Storage for Vault {
 
 #[async_trait]
 impl Places for Vault {
-    fn open(&self, _: &PlaceConfig) -> Result<Place, String> {
+    fn open(&self, _: &PlaceConfig) -> Result<Place, PlaceError> {
         Ok(Place::new(self.clone(), Checksum))
     }
 
-    fn has_room_for_test(&self) -> Result<(), String> {
+    fn has_room_for_test(&self) -> Result<(), PlaceError> {
         Ok(())
     }
 
-    async fn test(&self, _: &PlaceConfig, _: &str, index: Index) -> Result<Findings, String> {
+    async fn test(&self, _: &PlaceConfig, _: &str, index: Index) -> Result<Findings, PlaceError> {
+        if std::mem::take(&mut *self.device.refuses_test.lock().unwrap()) {
+            *self.device.refuses.lock().unwrap() = 0..1;
+        }
         let source = source(self.call(|all| all.clone()).await?, Until::Index(index));
         let scratch = new_folder();
         let found = outside_time(backups::verify(&source, &scratch, usize::MAX));
@@ -149,23 +158,23 @@ const KEY: &[u8] = b"a private key";
 
 #[async_trait]
 impl Cipher for Checksum {
-    async fn new_key(&self) -> Result<Vec<u8>, String> {
+    async fn new_key(&self) -> Result<Vec<u8>, PlaceError> {
         Ok(KEY.to_vec())
     }
 
-    async fn public_keys(&self, private: &[u8]) -> Result<Vec<String>, String> {
+    async fn public_keys(&self, private: &[u8]) -> Result<Vec<String>, PlaceError> {
         let public = (private == KEY).then(|| vec!["a public key".to_owned()]);
-        public.ok_or_else(|| "that is no key".to_owned())
+        public.ok_or_else(|| "that is no key".into())
     }
 
-    async fn encrypt(&self, _: &[String], content: &[u8]) -> Result<Vec<u8>, String> {
+    async fn encrypt(&self, _: &[String], content: &[u8]) -> Result<Vec<u8>, PlaceError> {
         Ok([&Digest::of(content).0, content].concat())
     }
 
-    async fn decrypt(&self, _: &Path, piece: &[u8]) -> Result<Vec<u8>, String> {
+    async fn decrypt(&self, _: &Path, piece: &[u8]) -> Result<Vec<u8>, PlaceError> {
         match piece.split_first_chunk() {
             Some((sum, content)) if *sum == Digest::of(content).0 => Ok(content.to_vec()),
-            _ => Err("its checksum is wrong".to_owned()),
+            _ => Err(PlaceError::Damaged("its checksum is wrong".to_owned())),
         }
     }
 }

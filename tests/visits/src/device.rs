@@ -30,6 +30,8 @@ pub struct Device {
     spell: Mutex<Option<(Trouble, u64, u64)>>,
     /// Which of the next calls it refuses. The very next one is 0.
     pub refuses: Mutex<Range<usize>>,
+    /// True if it refuses the call of the next test restore.
+    pub refuses_test: Mutex<bool>,
     /// The object that it lists, and lets nobody read.
     pub withheld: Mutex<Option<String>>,
 }

@@ -371,6 +371,23 @@ fn what_the_store_loses_raises_an_alarm_until_it_comes_back_from_the_backups() {
 }
 
 #[test]
+fn a_test_restore_that_cannot_reach_its_place_raises_no_alarm() {
+    let setup = Setup {
+        has_backups: true,
+        settings: "test_every_s = 600",
+        ..Setup::ONE
+    };
+    story(setup, async |cluster, _| {
+        *cluster.backups.refuses_test.lock().unwrap() = true;
+        for _ in 0..30 {
+            wait(MINUTE).await;
+            assert_eq!(App::vitals(cluster).await.backup_failures.concat(), "");
+        }
+        assert!(!*cluster.backups.refuses_test.lock().unwrap(), "a test has run");
+    });
+}
+
+#[test]
 fn a_restore_that_goes_beyond_the_head_warns_of_the_files_that_it_may_lack() {
     story(
         Setup {

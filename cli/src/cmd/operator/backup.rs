@@ -130,6 +130,7 @@ impl SourceArgs {
         Ok(Source {
             place: self.place.config()?,
             opened: None,
+            on_wait: Some(|why| eprintln!("Warning: {}.", clean(why))),
             key: self.key.clone(),
             cluster: self.cluster.clone(),
             until: Until::of(self.at, self.index),
@@ -176,9 +177,10 @@ struct Listed {
 }
 
 async fn list(ctx: &mut Context, args: &PlaceArgs) -> Result<Exit, Failure> {
-    let place = Place::open(&args.config()?).map_err(Failure::usage)?;
+    let place = Place::open(&args.config()?).map_err(|error| Failure::usage(error.to_string()))?;
     let mut all = Vec::new();
-    for summary in backups::summaries(&place).await.map_err(Failure::failed)? {
+    let summaries = backups::summaries(&place).await;
+    for summary in summaries.map_err(|error| refused(error.into()))? {
         let head = summary.head.as_ref().ok();
         let test = head.and_then(|head| head.test.as_ref());
         let outcome = test.map(|test| match &test.outcome {

@@ -15,6 +15,7 @@ use rebound_scheduler::drivers::backup::{BackupError, Contents};
 use rebound_scheduler::drivers::credentials::KeptAuthority;
 use rebound_scheduler::drivers::restore::{RestoreError, restore};
 use rebound_scheduler::drivers::store::StoreError;
+use rebound_scheduler::tasks::backups::UNREACHABLE;
 use serde::Serialize;
 
 use super::Context;
@@ -293,6 +294,10 @@ pub(super) fn refused(error: RestoreError) -> Failure {
         RestoreError::Place(..) => Failure::usage(message).at("data_dir"),
         RestoreError::Token => Failure::usage(message).at("--token"),
         RestoreError::Store(StoreError::NotEmpty(_)) => Failure::usage(message).at("data_dir"),
+        RestoreError::Failed(error) if error.may_pass() => Failure {
+            kind: UNREACHABLE,
+            ..Failure::failed(format!("{message}. This is no sign of damage; try again later"))
+        },
         RestoreError::Backup(_) | RestoreError::Store(_) | RestoreError::Failed(_) => {
             Failure::failed(message)
         }

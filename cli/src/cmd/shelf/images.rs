@@ -78,7 +78,8 @@ impl Photos<'_> {
     }
 
     async fn download(&self, bucket: &str, key: &str) -> Result<Vec<u8>, String> {
-        let content = self.buckets.download(bucket, key).await?;
+        let content = self.buckets.download(bucket, key).await;
+        let content = content.map_err(|error| error.to_string())?;
         let mut content = content.ok_or("it does not exist")?.take(S3_BYTES_MAX + 1);
         let mut bytes = Vec::new();
         content

@@ -1,5 +1,4 @@
-//! Uploads, downloads, lists and deletes objects that need not fit into memory. Each error is a message that describes
-//! the failed request.
+//! Uploads, downloads, lists and deletes objects that need not fit into memory.
 
 use std::path::Path;
 use std::pin::Pin;
@@ -10,16 +9,16 @@ use aws_sdk_s3::primitives::ByteStream;
 use tokio::io::AsyncRead;
 
 use super::{Buckets, REGION_HEADER, for_upload};
-use crate::chain;
+use crate::AwsError;
 
 /// The content of an object, which arrives as it is read.
 pub type Content = Pin<Box<dyn AsyncRead + Send>>;
 
 impl Buckets {
     /// Uploads a file. It replaces an object with the same key.
-    pub async fn upload(&self, bucket: &str, key: &str, path: &Path) -> Result<(), String> {
+    pub async fn upload(&self, bucket: &str, key: &str, path: &Path) -> Result<(), AwsError> {
         let file = tokio::fs::metadata(path).await;
-        let bytes = file.map_err(|error| error.to_string())?.len();
+        let bytes = file.map_err(|error| AwsError::Refused(error.to_string()))?.len();
         let request = |client: Client| async move {
             let body = ByteStream::from_path(path)
                 .await
@@ -34,14 +33,11 @@ impl Buckets {
                 .send()
                 .await
         };
-        self.send(bucket, request)
-            .await
-            .map(drop)
-            .map_err(|error| chain(&error))
+        self.send(bucket, request).await.map(drop).map_err(AwsError::from)
     }
 
     /// The content of an object; `None` if there is none with this key.
-    pub async fn download(&self, bucket: &str, key: &str) -> Result<Option<Content>, String> {
+    pub async fn download(&self, bucket: &str, key: &str) -> Result<Option<Content>, AwsError> {
         match self
             .send(bucket, |client| {
                 client.get_object().bucket(bucket).key(key).send()
@@ -56,12 +52,12 @@ impl Buckets {
             {
                 Ok(None)
             }
-            Err(error) => Err(chain(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// True if there is an object with this key.
-    pub async fn has(&self, bucket: &str, key: &str) -> Result<bool, String> {
+    pub async fn has(&self, bucket: &str, key: &str) -> Result<bool, AwsError> {
         match self
             .send(bucket, |client| {
                 client.head_object().bucket(bucket).key(key).send()
@@ -70,27 +66,27 @@ impl Buckets {
         {
             Ok(_) => Ok(true),
             Err(error) if error.as_service_error().is_some_and(|error| error.is_not_found()) => Ok(false),
-            Err(error) => Err(chain(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// Deletes an object, if there is one with this key.
-    pub async fn delete(&self, bucket: &str, key: &str) -> Result<(), String> {
+    pub async fn delete(&self, bucket: &str, key: &str) -> Result<(), AwsError> {
         let deleted = self.send(bucket, |client| {
             client.delete_object().bucket(bucket).key(key).send()
         });
-        deleted.await.map(drop).map_err(|error| chain(&error))
+        deleted.await.map(drop).map_err(AwsError::from)
     }
 
     /// All keys that begin with `prefix`, and sort before `end`. Later ones are not even requested.
-    pub async fn keys(&self, bucket: &str, prefix: &str, end: &str) -> Result<Vec<String>, String> {
+    pub async fn keys(&self, bucket: &str, prefix: &str, end: &str) -> Result<Vec<String>, AwsError> {
         let (mut keys, mut next) = (Vec::new(), None);
         loop {
             let request = |client: Client| {
                 let request = client.list_objects_v2().bucket(bucket).prefix(prefix);
                 request.set_continuation_token(next.clone()).send()
             };
-            let page = self.send(bucket, request).await.map_err(|error| chain(&error))?;
+            let page = self.send(bucket, request).await?;
             keys.extend(
                 page.contents
                     .into_iter()

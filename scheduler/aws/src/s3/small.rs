@@ -1,5 +1,4 @@
-//! Requests for objects that fit into memory, and for the folders of a bucket. Each error is a message that describes
-//! the failed request.
+//! Requests for objects that fit into memory, and for the folders of a bucket.
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::error::ProvideErrorMetadata as _;
@@ -7,18 +6,18 @@ use aws_sdk_s3::types::ServerSideEncryption;
 use bytes::Bytes;
 
 use super::{Buckets, for_upload};
-use crate::chain;
+use crate::AwsError;
 
 impl Buckets {
     /// Like [`Buckets::replace`], without a copy of the content.
-    pub async fn write(&self, bucket: &str, key: &str, content: Bytes) -> Result<(), String> {
+    pub async fn write(&self, bucket: &str, key: &str, content: Bytes) -> Result<(), AwsError> {
         let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key);
             let request = request.body(content.clone().into()).customize();
             request.config_override(for_upload(content.len() as u64)).send()
         };
         let written = self.send(bucket, put).await;
-        written.map(drop).map_err(|error| chain(&error))
+        written.map(drop).map_err(AwsError::from)
     }
 
     /// Writes an object that S3 encrypts with a key of KMS, unless the object exists.
@@ -28,7 +27,7 @@ impl Buckets {
         key: &str,
         content: Bytes,
         kms_key: &str,
-    ) -> Result<(), String> {
+    ) -> Result<(), AwsError> {
         let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key).if_none_match("*");
             let request = request.server_side_encryption(ServerSideEncryption::AwsKms);
@@ -38,22 +37,24 @@ impl Buckets {
             Ok(answer) if answer.server_side_encryption == Some(ServerSideEncryption::AwsKms) => Ok(()),
             Ok(_) => {
                 self.delete(bucket, key).await?;
-                Err("this S3 server does not encrypt with KMS".to_owned())
+                Err(AwsError::Refused(
+                    "this S3 server does not encrypt with KMS".to_owned(),
+                ))
             }
             Err(error) if error.code() == Some("PreconditionFailed") => Ok(()),
-            Err(error) => Err(chain(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// The names of the folders right below `prefix`, which is empty or ends with `/`.
-    pub async fn folders(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, String> {
+    pub async fn folders(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, AwsError> {
         let (mut names, mut next) = (Vec::new(), None);
         loop {
             let request = |client: Client| {
                 let request = client.list_objects_v2().bucket(bucket).prefix(prefix);
                 request.delimiter("/").set_continuation_token(next.clone()).send()
             };
-            let page = self.send(bucket, request).await.map_err(|error| chain(&error))?;
+            let page = self.send(bucket, request).await?;
             let found = page
                 .common_prefixes()
                 .iter()

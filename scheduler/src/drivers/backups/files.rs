@@ -8,6 +8,7 @@ use rebound_core::types::Time;
 use rebound_service::backend::{Digest, Name, SHARDS};
 use serde::{Deserialize, Serialize};
 
+use super::error::PlaceError;
 use super::history::History;
 use super::keys::Opener;
 use crate::drivers::files::OfflineFiles;
@@ -74,18 +75,18 @@ impl History {
     }
 
     /// Like [`History::read`], for a file.
-    pub async fn read_file(&self, opener: &Opener, name: &Name) -> Result<Result<Vec<u8>, String>, String> {
+    pub async fn read_file(&self, opener: &Opener, name: &Name) -> Result<Vec<u8>, PlaceError> {
         let path = History::file_path(name);
-        Ok(match self.read(opener, &path).await? {
-            Ok(content) if Digest::of(&content) != name.digest => {
-                Err(format!("{}{path} has another file's content", self.folder))
-            }
-            read => read,
-        })
+        let content = self.read(opener, &path).await?;
+        if Digest::of(&content) != name.digest {
+            let why = format!("{}{path} has another file's content", self.folder);
+            return Err(PlaceError::Damaged(why));
+        }
+        Ok(content)
     }
 
     /// The files of a shard that were copied.
-    pub async fn files(&self, shard: Option<u32>) -> Result<BTreeSet<Name>, String> {
+    pub async fn files(&self, shard: Option<u32>) -> Result<BTreeSet<Name>, PlaceError> {
         let folder = if shard.is_some() {
             Name::folder(shard)
         } else {
@@ -99,13 +100,13 @@ impl History {
     }
 
     /// A shard's list; `None` if it is missing or damaged.
-    pub async fn file_list(&self, shard: Option<u32>) -> Result<Option<FileList>, String> {
+    pub async fn file_list(&self, shard: Option<u32>) -> Result<Option<FileList>, PlaceError> {
         let packed = self.folder.get(&self.newest(&list_path(shard)).await?).await?;
         Ok(packed.and_then(|packed| serde_json::from_slice(&zstd::decode_all(&packed[..]).ok()?).ok()))
     }
 
     /// Writes a shard's list.
-    pub async fn set_file_list(&self, shard: Option<u32>, list: &FileList) -> Result<(), String> {
+    pub async fn set_file_list(&self, shard: Option<u32>, list: &FileList) -> Result<(), PlaceError> {
         let list = list.clone();
         let pack = move || {
             let mut zstd = zstd::bulk::Compressor::new(1)?;
@@ -144,7 +145,7 @@ pub(super) async fn fetch(
     uploads: Vec<Name>,
     at: Time,
     purpose: Purpose<'_>,
-) -> Result<Fetched, String> {
+) -> Result<Fetched, PlaceError> {
     let mut fetched = Fetched::default();
     // Read the list first: it is written after the files that it names.
     let list = history.file_list(None).await?.unwrap_or_else(|| {
@@ -190,9 +191,9 @@ pub(super) async fn fetch(
     }
     let purpose = &purpose;
     let one = |name: Name| async move {
-        let content = match history.read_file(opener, &name).await? {
-            Ok(content) => content,
-            Err(why) => return Ok(Some((name, why))),
+        let content = match history.read_file(opener, &name).await {
+            Err(PlaceError::Damaged(why)) => return Ok(Some((name, why))),
+            content => content?,
         };
         if let Purpose::Restore(store) = purpose {
             store
@@ -200,7 +201,7 @@ pub(super) async fn fetch(
                 .await
                 .map_err(|error| error.to_string())?;
         }
-        Ok::<_, String>(None)
+        Ok::<_, PlaceError>(None)
     };
     let gone = names.extract_if(.., |name| list.gone.contains_key(&name.path()));
     for (names, at_once) in [(gone.collect(), GONE_AT_ONCE), (names, FILES_AT_ONCE)] {

@@ -14,6 +14,7 @@ use rebound_aws::s3::upload_timeout;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
+use super::error::PlaceError;
 use super::storage::{OBJECT_BYTES_MAX, STALL, Storage};
 use crate::drivers::files::absent;
 
@@ -32,38 +33,38 @@ impl Storage for PathBuf {
         self.join(key).display().to_string()
     }
 
-    async fn put(&self, key: String, content: Bytes) -> Result<(), String> {
+    async fn put(&self, key: String, content: Bytes) -> Result<(), PlaceError> {
         let limit = upload_timeout(content.len() as u64);
         on_disk(self, limit, move |call| write(&call.root, &key, &content)).await
     }
 
-    async fn put_secret_once(&self, _: String, _: Bytes, _: &str) -> Result<(), String> {
-        Err("a folder has no KMS".to_owned())
+    async fn put_secret_once(&self, _: String, _: Bytes, _: &str) -> Result<(), PlaceError> {
+        Err("a folder has no KMS".into())
     }
 
-    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, String> {
+    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, PlaceError> {
         on_disk(self, STALL, move |call| absent(call.read(&key))).await
     }
 
-    async fn has(&self, key: String) -> Result<bool, String> {
+    async fn has(&self, key: String) -> Result<bool, PlaceError> {
         on_disk(self, STALL, move |call| call.root.join(key).try_exists()).await
     }
 
-    async fn list(&self, prefix: String) -> Result<Vec<String>, String> {
+    async fn list(&self, prefix: String) -> Result<Vec<String>, PlaceError> {
         on_disk(self, STALL, move |call| call.walk(&prefix, "")).await
     }
 
-    async fn folders(&self, prefix: String) -> Result<Vec<String>, String> {
+    async fn folders(&self, prefix: String) -> Result<Vec<String>, PlaceError> {
         let all = on_disk(self, STALL, move |call| call.entries(&prefix)).await?;
         let folders = all.into_iter().filter(|(_, is_folder)| *is_folder);
         Ok(folders.map(|(name, _)| name).collect())
     }
 
-    async fn delete(&self, key: String) -> Result<(), String> {
+    async fn delete(&self, key: String) -> Result<(), PlaceError> {
         on_disk(self, STALL, move |call| remove(&call.root, &key)).await
     }
 
-    async fn tidy(&self, prefix: String) -> Result<(), String> {
+    async fn tidy(&self, prefix: String) -> Result<(), PlaceError> {
         on_disk(self, STALL, move |call| call.tidy(&prefix)).await
     }
 
@@ -82,9 +83,11 @@ async fn on_disk<T: Send + 'static>(
     root: &Path,
     stall: Duration,
     work: impl FnOnce(&Call) -> io::Result<T> + Send + 'static,
-) -> Result<T, String> {
+) -> Result<T, PlaceError> {
     let Ok(Ok(permit)) = timeout(stall, threads(root).acquire_owned()).await else {
-        return Err(format!("{THREADS_MAX} earlier calls hang"));
+        return Err(PlaceError::Unreachable(format!(
+            "{THREADS_MAX} earlier calls hang"
+        )));
     };
     let call = Arc::new(Call {
         root: root.to_owned(),
@@ -100,10 +103,10 @@ async fn on_disk<T: Send + 'static>(
     loop {
         if let Ok(done) = timeout(stall, &mut answer).await {
             let done = done.map_err(|error| error.to_string())?;
-            return done.map_err(|error| error.to_string());
+            return done.map_err(PlaceError::of_folder);
         }
         if !call.has_progressed.swap(false, Ordering::Relaxed) {
-            return Err(format!("no progress for {stall:?}"));
+            return Err(PlaceError::Unreachable(format!("no progress for {stall:?}")));
         }
     }
 }
@@ -226,7 +229,10 @@ mod tests {
     async fn a_call_that_hangs_is_given_up() {
         let (dir, (_release, held)) = (tempfile::tempdir().unwrap(), std::sync::mpsc::channel::<()>());
         let hung = on_disk(dir.path(), Duration::from_millis(20), move |_| Ok(held.recv()));
-        assert_eq!(hung.await.unwrap_err(), "no progress for 20ms");
+        assert_eq!(
+            hung.await.unwrap_err(),
+            PlaceError::Unreachable("no progress for 20ms".into())
+        );
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use rebound_core::types::{ClusterId, Time};
 
+use super::error::{PlaceError, if_whole};
 use super::keys::{Opener, Sealer};
 use super::layout::{Full, HEAD, Head, Listing};
 use super::place::Place;
@@ -33,54 +34,55 @@ impl History {
         }
     }
 
-    /// The head. The inner error says that it is missing or damaged, and the outer one that the place does not answer.
-    pub async fn head(&self) -> Result<Result<Head, String>, String> {
+    /// The head. It counts as damaged if it is missing or wrong at two looks.
+    pub async fn head(&self) -> Result<Head, PlaceError> {
         // The fault may be the reader's.
-        match self.head_once().await? {
-            Err(_) => self.head_once().await,
-            head => Ok(head),
+        match self.head_once().await {
+            Err(PlaceError::Damaged(_)) => self.head_once().await,
+            head => head,
         }
     }
 
-    async fn head_once(&self) -> Result<Result<Head, String>, String> {
+    async fn head_once(&self) -> Result<Head, PlaceError> {
         let json = self.folder.get(&self.newest(HEAD).await?).await?;
         let head = json.map_or(Err("is missing".to_owned()), |json| Head::parse(&json));
-        Ok(head.map_err(|why| format!("{}{HEAD} {why}", self.folder)))
+        head.map_err(|why| PlaceError::Damaged(format!("{}{HEAD} {why}", self.folder)))
     }
 
     /// True if the first part of a full backup is there.
-    pub async fn has_full(&self, full: Full) -> Result<bool, String> {
+    pub async fn has_full(&self, full: Full) -> Result<bool, PlaceError> {
         Ok(self.folder.has(&full.part(0, true)).await? || self.folder.has(&full.part(0, false)).await?)
     }
 
     /// Lists the full backups and segments.
-    pub async fn listing(&self) -> Result<Listing, String> {
+    pub async fn listing(&self) -> Result<Listing, PlaceError> {
         let mut paths = self.folder.list("full/").await?;
         paths.extend(self.folder.list("log/").await?);
         Ok(Listing::of(paths))
     }
 
     /// Writes a piece.
-    pub async fn write(&self, sealer: &Sealer, path: &str, content: Vec<u8>) -> Result<(), String> {
+    pub async fn write(&self, sealer: &Sealer, path: &str, content: Vec<u8>) -> Result<(), PlaceError> {
         self.folder
             .put(path, sealer.seal(&self.folder, content).await?)
             .await
     }
 
-    /// Reads a piece. The inner error says that it was missing or damaged at two looks.
-    pub async fn read(&self, opener: &Opener, path: &str) -> Result<Result<Vec<u8>, String>, String> {
-        match self.read_once(opener, path).await? {
-            Err(_) => self.read_once(opener, path).await,
-            content => Ok(content),
+    /// Reads a piece. It counts as damaged if it is missing or wrong at two looks.
+    pub async fn read(&self, opener: &Opener, path: &str) -> Result<Vec<u8>, PlaceError> {
+        match self.read_once(opener, path).await {
+            Err(PlaceError::Damaged(_)) => self.read_once(opener, path).await,
+            content => content,
         }
     }
 
-    async fn read_once(&self, opener: &Opener, path: &str) -> Result<Result<Vec<u8>, String>, String> {
+    async fn read_once(&self, opener: &Opener, path: &str) -> Result<Vec<u8>, PlaceError> {
         let Some(piece) = self.folder.get(path).await? else {
-            return Ok(Err(format!("{}{path} is missing", self.folder)));
+            return Err(PlaceError::Damaged(format!("{}{path} is missing", self.folder)));
         };
         let content = opener.open(&self.folder, piece).await;
-        Ok(content.map_err(|why| format!("{}{path} is damaged, or not for this key: {why}", self.folder)))
+        let named = |why: &str| format!("{}{path} is damaged, or not for this key: {why}", self.folder);
+        content.map_err(|error| error.reword_damage(named))
     }
 
     /// The history that begins with `cluster`. Without that, the one that was in force at the time `at`, or last.
@@ -88,30 +90,30 @@ impl History {
         place: &Place,
         cluster: Option<&str>,
         at: Option<Time>,
-    ) -> Result<History, String> {
+    ) -> Result<History, PlaceError> {
         let mut heads = Vec::new();
         for id in ids(place).await? {
             if cluster.is_none_or(|cluster| id.starts_with(cluster)) {
-                let head = History::new(place, &id).head().await?.ok();
+                let head = if_whole(History::new(place, &id).head().await)?;
                 heads.push((id, head));
             }
         }
         match last_of(&begun_by(heads, at))[..] {
-            [] => Err(format!(
+            [] => Err(PlaceError::Local(format!(
                 "{place} has no backups{}",
                 cluster.map_or(String::new(), |id| format!(" of {id}"))
-            )),
+            ))),
             [id] => Ok(History::new(place, id)),
-            ref several => Err(format!(
+            ref several => Err(PlaceError::Local(format!(
                 "{place} has backups of several clusters: {}. Choose one with --cluster; `rebound operator backup list` shows them",
                 several.join(", ")
-            )),
+            ))),
         }
     }
 }
 
 /// The ids of a place's histories. Other folders are not ours.
-async fn ids(place: &Place) -> Result<Vec<String>, String> {
+async fn ids(place: &Place) -> Result<Vec<String>, PlaceError> {
     let mut ids = place.folders().await?;
     ids.retain(|id| {
         id.rsplit_once('_')
@@ -164,11 +166,15 @@ pub struct Summary {
 }
 
 /// What a place has of each cluster. This needs no key.
-pub async fn summaries(place: &Place) -> Result<Vec<Summary>, String> {
+pub async fn summaries(place: &Place) -> Result<Vec<Summary>, PlaceError> {
     let mut all = Vec::new();
     for id in ids(place).await? {
         let history = History::new(place, &id);
-        let (head, listing) = (history.head().await?, history.listing().await?);
+        let head = match history.head().await {
+            Err(PlaceError::Damaged(why)) => Err(why),
+            head => Ok(head?),
+        };
+        let listing = history.listing().await?;
         let fulls = listing.fulls().map(|full| full.at).collect();
         let until = head.as_ref().ok().and_then(|head| listing.restorable(head));
         let gap = head.as_ref().ok().and_then(|head| listing.needed(head).err());

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use tempfile::NamedTempFile;
 
+use super::error::PlaceError;
 use super::place::Place;
 use super::storage::{OBJECT_BYTES_MAX, blocking};
 use crate::config::{BackupsConfig, PlaceConfig};
@@ -29,7 +30,7 @@ impl Sealer {
         settings: &PlaceConfig,
         config: &BackupsConfig,
         may_create: bool,
-    ) -> Result<Sealer, String> {
+    ) -> Result<Sealer, PlaceError> {
         let private = match (&settings.kms_key, &config.key) {
             (None, Some(file)) => tokio::fs::read(file)
                 .await
@@ -57,13 +58,13 @@ impl Sealer {
     }
 
     /// What reads these pieces. It keeps a copy of the key in the folder `scratch`, which it makes.
-    pub fn opener(&self, scratch: &Path) -> Result<Opener, String> {
+    pub fn opener(&self, scratch: &Path) -> Result<Opener, PlaceError> {
         std::fs::create_dir_all(scratch).map_err(|error| format!("{}: {error}", scratch.display()))?;
         Opener::with(&self.private, scratch)
     }
 
     /// Compresses and encrypts.
-    pub async fn seal(&self, place: &Place, content: Vec<u8>) -> Result<Bytes, String> {
+    pub async fn seal(&self, place: &Place, content: Vec<u8>) -> Result<Bytes, PlaceError> {
         let packed = blocking(move || zstd::bulk::compress(&content, LEVEL)).await?;
         Ok(place.cipher.encrypt(&self.recipients, &packed).await?.into())
     }
@@ -78,7 +79,7 @@ pub struct Opener {
 
 impl Opener {
     /// Takes the private key from the file `key`, or else from the place. age needs that one in a file in `scratch`.
-    pub async fn of(place: &Place, key: Option<&Path>, scratch: &Path) -> Result<Opener, String> {
+    pub async fn of(place: &Place, key: Option<&Path>, scratch: &Path) -> Result<Opener, PlaceError> {
         if let Some(key) = key {
             std::fs::File::open(key).map_err(|error| format!("{}: {error}", key.display()))?;
             let key = key.to_owned();
@@ -89,7 +90,7 @@ impl Opener {
         Opener::with(&place.get(KEY).await?.ok_or_else(none)?, scratch)
     }
 
-    fn with(private: &[u8], scratch: &Path) -> Result<Opener, String> {
+    fn with(private: &[u8], scratch: &Path) -> Result<Opener, PlaceError> {
         let copy = NamedTempFile::new_in(scratch).and_then(|mut file| file.write_all(private).map(|()| file));
         let copy = copy.map_err(|error| format!("{}: {error}", scratch.display()))?;
         Ok(Opener {
@@ -99,7 +100,7 @@ impl Opener {
     }
 
     /// The content of a piece. Fails if a single bit of it has changed.
-    pub async fn open(&self, place: &Place, piece: Vec<u8>) -> Result<Vec<u8>, String> {
+    pub async fn open(&self, place: &Place, piece: Vec<u8>) -> Result<Vec<u8>, PlaceError> {
         let packed = place.cipher.decrypt(&self.key, &piece).await?;
         drop(piece);
         blocking(move || {
@@ -109,5 +110,6 @@ impl Opener {
             Ok::<_, io::Error>(content)
         })
         .await
+        .map_err(|error| PlaceError::Damaged(error.to_string()))
     }
 }

@@ -20,13 +20,14 @@ use rebound_core::version::Versions;
 use rebound_service::backend::Name;
 use tokio::runtime::Handle;
 
+use super::error::PlaceError;
 use super::files::{self, Purpose};
 use super::history::History;
 use super::keys::Opener;
 use super::layout::{AUTHORITY, Full, Head, Listing, Segment};
 use super::place::Place;
 use crate::config::{Config, PlaceConfig, StoreConfig, TlsMode};
-use crate::drivers::backup::BackupReader;
+use crate::drivers::backup::{BackupError, BackupReader};
 use crate::drivers::credentials::KeptAuthority;
 use crate::drivers::files::{OfflineFiles, free_bytes};
 use crate::drivers::restore::{self, RestoreError, RestoreTarget};
@@ -53,6 +54,8 @@ pub struct Source {
     /// The id of the cluster, or its beginning. Needed only if the place has backups of unrelated clusters.
     pub cluster: Option<String>,
     pub until: Until,
+    /// Gets a sentence whenever the restore waits for the place; `None`: the log gets it.
+    pub on_wait: Option<fn(&str)>,
 }
 
 impl Source {
@@ -188,8 +191,10 @@ pub async fn verify(source: &Source, scratch: &Path, files_max: usize) -> Result
         let identity = Identity::draw("test-0".to_owned(), 1, Vec::new());
         let (store, state) = run.load(&folder.path().join("data"), &identity, &StoreConfig::default())?;
         run.fetch_files(&store, &state, Purpose::Verify(files_max))?;
-        if let Err(why) = run.authority() {
-            run.done.problems.push(why);
+        match run.authority() {
+            Err(error) if error.may_pass() => return Err(error.into()),
+            Err(error) => run.done.problems.push(error.to_string()),
+            Ok(_) => {}
         }
         Ok(run.done)
     })
@@ -220,11 +225,13 @@ struct Run {
 
 impl Run {
     /// Chooses the history and the entry to reach.
-    fn plan(source: &Source, scratch: &Path) -> Result<Run, String> {
+    fn plan(source: &Source, scratch: &Path) -> Result<Run, PlaceError> {
         let place = source
             .opened
             .clone()
             .map_or_else(|| Place::open(&source.place), Ok)?;
+        let log: fn(&str) = |why| tracing::warn!(why, "the restore waits for its place");
+        let place = place.patient(source.on_wait.unwrap_or(log));
         let history = wait(History::choose(
             &place,
             source.cluster.as_deref(),
@@ -232,7 +239,11 @@ impl Run {
         ))?;
         let opener = Arc::new(wait(Opener::of(&place, source.key.as_deref(), scratch))?);
         // The cluster may still write. So read the head first: it is written after the pieces that it counts.
-        let (head, listing) = (wait(history.head())?, wait(history.listing())?);
+        let head = match wait(history.head()) {
+            Err(PlaceError::Damaged(why)) => Err(why),
+            head => Ok(head?),
+        };
+        let listing = wait(history.listing())?;
         let last = listing.last();
         let mut run = Run {
             done: Recovery {
@@ -248,18 +259,26 @@ impl Run {
         let needed = || {
             let hint =
                 format!("so the end of the backups is unknown. To restore what is there, add --index {last}");
-            head.as_ref().map_err(|why| format!("{why}, {hint}"))
+            head.as_ref()
+                .map_err(|why| PlaceError::Damaged(format!("{why}, {hint}")))
         };
         run.done.index = match source.until {
             Until::Index(index) if index > head.as_ref().map_or(last, |head| head.index.max(last)) => {
-                return Err(format!("--index: the backups end with entry {last}"));
+                return Err(PlaceError::Local(format!(
+                    "--index: the backups end with entry {last}"
+                )));
             }
             Until::Index(index) => index,
             Until::End => needed()?.index.max(last),
             Until::Time(time) => match run.last_before(time)? {
                 Some(index) => index,
                 None if time <= needed()?.as_of => needed()?.index,
-                None => return Err(format!("--at: the backups end at {}", shown(needed()?.as_of))),
+                None => {
+                    return Err(PlaceError::Local(format!(
+                        "--at: the backups end at {}",
+                        shown(needed()?.as_of)
+                    )));
+                }
             },
         };
         run.done.problems.extend(head.err());
@@ -267,23 +286,24 @@ impl Run {
     }
 
     /// The entry before the first one that the history has from after `time`; `None` if it has none.
-    fn last_before(&self, time: Time) -> Result<Option<Index>, String> {
+    fn last_before(&self, time: Time) -> Result<Option<Index>, PlaceError> {
         let Some(span) = self.listing.segments.iter().find(|span| span.at > time) else {
             return Ok(None);
         };
-        let segment = Segment::parse(&wait(self.history.read(&self.opener, &span.path()))??)?;
+        let content = wait(self.history.read(&self.opener, &span.path()))?;
+        let segment = Segment::parse(&content).map_err(PlaceError::Damaged)?;
         for entry in segment.entries() {
-            if let (index, _, Some(entry)) = entry?
+            if let (index, _, Some(entry)) = entry.map_err(PlaceError::Damaged)?
                 && entry.at > time
             {
                 return Ok(Some(index.saturating_sub(1)));
             }
         }
-        Err(format!(
+        Err(PlaceError::Damaged(format!(
             "{}{} is not what its name says",
             self.history.folder,
             span.path()
-        ))
+        )))
     }
 
     /// Builds a data directory with the state at the entry to reach. If a full backup fails, tries the one before it.
@@ -292,7 +312,7 @@ impl Run {
         dir: &Path,
         identity: &Identity,
         config: &StoreConfig,
-    ) -> Result<(Store, Box<State>), String> {
+    ) -> Result<(Store, Box<State>), PlaceError> {
         let mut fulls: Vec<Full> = self
             .listing
             .fulls()
@@ -301,19 +321,23 @@ impl Run {
         fulls.retain(|full| full.index <= self.done.index);
         fulls.sort();
         fulls.dedup();
-        let mut failures: Vec<String> = Vec::new();
+        let mut failures: Vec<PlaceError> = Vec::new();
         for full in fulls.into_iter().rev() {
             let reached = self.listing.chain(full.index, self.done.index).1;
             if reached < self.done.index {
-                failures.push(format!(
-                    "{}log/ lacks entry {}. To restore what comes before it, add --index {reached}",
-                    self.history.folder,
-                    reached + 1
-                ));
+                // A newer full backup that was not proven bad may make this entry needless.
+                if failures.iter().all(PlaceError::is_damage) {
+                    failures.push(PlaceError::Damaged(format!(
+                        "{}log/ lacks entry {}. To restore what comes before it, add --index {reached}",
+                        self.history.folder,
+                        reached + 1
+                    )));
+                }
                 break;
             }
             let (mut store, mut state) = match self.load_full(full, dir, identity, config) {
                 Ok(loaded) => loaded,
+                Err(error) if error.may_pass() => return Err(error),
                 Err(why) => {
                     failures.push(why);
                     restore::remove(dir).map_err(|error| error.to_string())?;
@@ -321,27 +345,31 @@ impl Run {
                 }
             };
             if matches!(self.until, Until::Time(time) if state.now() > time) {
-                return Err(format!(
+                return Err(PlaceError::Local(format!(
                     "--at: the backups have no state of that time; the next one is of {}",
                     shown(state.now())
-                ));
+                )));
             }
             self.replay(&mut store, &mut state, dir)?;
-            self.done.problems.extend(failures);
+            self.done
+                .problems
+                .extend(failures.iter().map(PlaceError::to_string));
             (self.done.full_index, self.done.at, self.done.digest) =
                 (full.index, state.now(), state.digest());
             self.done.from = state.meta().cluster.0.clone();
             return Ok((store, state));
         }
-        failures.truncate(2);
-        Err(match self.listing.fulls().next() {
-            _ if !failures.is_empty() => failures.join("; and before that full backup: "),
-            Some(oldest) => format!(
+        Err(match (&failures[..], self.listing.fulls().next()) {
+            ([only], _) => only.clone(),
+            ([first, second, ..], _) => first
+                .clone()
+                .reword(|why| format!("{why}; and before that full backup: {second}")),
+            ([], Some(oldest)) => PlaceError::Local(format!(
                 "the backups begin at {}, with entry {}",
                 shown(oldest.at),
                 oldest.index
-            ),
-            None => format!("{} has no full backup", self.history.folder),
+            )),
+            ([], None) => PlaceError::Damaged(format!("{} has no full backup", self.history.folder)),
         })
     }
 
@@ -351,20 +379,25 @@ impl Run {
         dir: &Path,
         identity: &Identity,
         config: &StoreConfig,
-    ) -> Result<(Store, Box<State>), String> {
+    ) -> Result<(Store, Box<State>), PlaceError> {
         let folder = &self.history.folder;
-        let parts = self.listing.parts(full).map_err(|why| format!("{folder}{why}"))?;
+        let parts = self.listing.parts(full);
+        let parts = parts.map_err(|why| PlaceError::Damaged(format!("{folder}{why}")))?;
         let content = Joined {
             pieces: self.pieces(parts.to_vec(), dir),
             piece: io::Cursor::default(),
         };
         let name = PathBuf::from(format!("{folder}{}", full.folder()));
-        let mut reader = BackupReader::of(Box::new(content), &name).map_err(|error| error.to_string())?;
+        let mut reader = BackupReader::of(Box::new(content), &name).map_err(cause)?;
         let SnapshotMeta { cluster, index, .. } = reader.about();
         if *index != full.index || !self.is_of(cluster) {
-            return Err(format!("{} is of entry {index} of {}", name.display(), cluster.0));
+            return Err(PlaceError::Damaged(format!(
+                "{} is of entry {index} of {}",
+                name.display(),
+                cluster.0
+            )));
         }
-        restore::install(&mut reader, &name, dir, identity, config).map_err(|error| error.to_string())
+        restore::install(&mut reader, &name, dir, identity, config).map_err(cause)
     }
 
     fn is_of(&self, cluster: &ClusterId) -> bool {
@@ -375,44 +408,51 @@ impl Run {
     }
 
     /// The contents of pieces, in their order. They fail when the disk of `dir` is nearly full.
-    fn pieces(&self, paths: Vec<String>, dir: &Path) -> Box<dyn Iterator<Item = Result<Vec<u8>, String>>> {
+    fn pieces(
+        &self,
+        paths: Vec<String>,
+        dir: &Path,
+    ) -> Box<dyn Iterator<Item = Result<Vec<u8>, PlaceError>>> {
         let (history, opener, dir) = (self.history.clone(), self.opener.clone(), dir.to_owned());
         let fetch = move |path: String| {
             let (history, opener) = (history.clone(), opener.clone());
-            tokio::spawn(async move { history.read(&opener, &path).await? })
+            tokio::spawn(async move { history.read(&opener, &path).await })
         };
         let mut fetched = Box::pin(stream::iter(paths).map(fetch).buffered(PIECES_AHEAD));
         Box::new(std::iter::from_fn(move || {
             if free_bytes(&dir).is_ok_and(|free| free < FREE_BYTES_MIN) {
-                return Some(Err(format!(
+                return Some(Err(PlaceError::Local(format!(
                     "{} has less than {} MiB free",
                     dir.display(),
                     FREE_BYTES_MIN >> 20
-                )));
+                ))));
             }
-            Some(wait(fetched.next())?.unwrap_or_else(|error| Err(error.to_string())))
+            Some(wait(fetched.next())?.unwrap_or_else(|error| Err(error.to_string().into())))
         }))
     }
 
     /// Applies the log up to the entry to reach, and compares the result with what the leader had.
-    fn replay(&mut self, store: &mut Store, state: &mut State, dir: &Path) -> Result<(), String> {
+    fn replay(&mut self, store: &mut Store, state: &mut State, dir: &Path) -> Result<(), PlaceError> {
         let (chain, _) = self.listing.chain(state.applied(), self.done.index);
         let paths: Vec<String> = chain.iter().map(|span| span.path()).collect();
         for (span, content) in chain.iter().zip(self.pieces(paths, dir)) {
             let (before, last) = (state.applied(), span.last.min(self.done.index));
-            let named = |why: String| format!("{}{} {why}", self.history.folder, span.path());
+            let named = |error: PlaceError| {
+                error.reword(|why| format!("{}{} {why}", self.history.folder, span.path()))
+            };
+            let damaged = |why| named(PlaceError::Damaged(why));
             let compared = content.and_then(|content| {
-                let segment = Segment::parse(&content).map_err(named)?;
+                let segment = Segment::parse(&content).map_err(damaged)?;
                 apply(&segment, last, store, state).map_err(named)?;
                 match segment.digest.filter(|_| last == span.last) {
                     Some(digest) if digest != state.digest().0 => {
-                        Err(named("leads to another state than the leader had".to_owned()))
+                        Err(damaged("leads to another state than the leader had".to_owned()))
                     }
                     digest => Ok(digest.is_some()),
                 }
             });
-            let hint = |why| format!("{why}. To restore what comes before it, add --index {before}");
-            self.done.digests_compared += u64::from(compared.map_err(hint)?);
+            let hint = |why: &str| format!("{why}. To restore what comes before it, add --index {before}");
+            self.done.digests_compared += u64::from(compared.map_err(|error| error.reword_damage(hint))?);
         }
         let mut kept = Digest::default();
         let add = |chunk: rebound_proto::v1::SnapshotChunk| {
@@ -422,10 +462,12 @@ impl Run {
         };
         chunks(store.disk(), || (), add).map_err(|error| error.to_string())?;
         let differs = SnapshotMeta::of(state).differs(state, kept);
-        differs.map_or(Ok(()), |why| Err(format!("after the replay, {why}")))
+        differs.map_or(Ok(()), |why| {
+            Err(PlaceError::Damaged(format!("after the replay, {why}")))
+        })
     }
 
-    fn fetch_files(&mut self, store: &Store, state: &State, purpose: Purpose<'_>) -> Result<(), String> {
+    fn fetch_files(&mut self, store: &Store, state: &State, purpose: Purpose<'_>) -> Result<(), PlaceError> {
         let past = Reader::new(store.disk().clone(), 0).look_up(&Lookup::all_files());
         let uploads = state
             .uploaded_files(&past)
@@ -461,24 +503,38 @@ impl Run {
     }
 
     /// The old cluster's authority; `None` if it had none.
-    fn authority(&self) -> Result<Option<KeptAuthority>, String> {
+    fn authority(&self) -> Result<Option<KeptAuthority>, PlaceError> {
         let is_promised = self.head.as_ref().is_some_and(|head| head.has_authority);
         let path = wait(self.history.newest(AUTHORITY))?;
         if !is_promised && !wait(self.history.folder.has(&path))? {
             return Ok(None);
         }
-        let kept =
-            wait(self.history.read(&self.opener, &path))?.and_then(|content| KeptAuthority::parse(&content));
-        kept.map(Some)
-            .map_err(|why| format!("{why}. To restore without it, add --new-authority"))
+        let content = wait(self.history.read(&self.opener, &path));
+        let kept = content.and_then(|content| KeptAuthority::parse(&content).map_err(PlaceError::Damaged));
+        let hint = |why: &str| format!("{why}. To restore without it, add --new-authority");
+        kept.map(Some).map_err(|error| error.reword_damage(hint))
+    }
+}
+
+/// Why a full backup did not load. The error of a piece comes back from [`Joined`] inside an I/O error.
+fn cause(error: impl Into<RestoreError>) -> PlaceError {
+    use BackupError::{Cut, Damaged, Differs, Foreign, Io};
+    let error = error.into();
+    let message = error.to_string();
+    match error {
+        RestoreError::Backup(Io { why, .. }) => why.downcast().unwrap_or(PlaceError::Local(message)),
+        RestoreError::Backup(Cut { .. } | Damaged { .. } | Differs { .. } | Foreign(_)) => {
+            PlaceError::Damaged(message)
+        }
+        _ => PlaceError::Local(message),
     }
 }
 
 /// Applies those entries of a segment that follow the state, up to `last`, and writes the outcome.
-fn apply(segment: &Segment, last: Index, store: &mut Store, state: &mut State) -> Result<(), String> {
+fn apply(segment: &Segment, last: Index, store: &mut Store, state: &mut State) -> Result<(), PlaceError> {
     let mut order = Persist::default();
     for entry in segment.entries() {
-        let (index, term, entry) = entry?;
+        let (index, term, entry) = entry.map_err(PlaceError::Damaged)?;
         if index != state.applied() + 1 || index > last {
             continue;
         }
@@ -487,7 +543,7 @@ fn apply(segment: &Segment, last: Index, store: &mut Store, state: &mut State) -
                 .as_ref()
                 .is_some_and(|entry| entry.version > state.version())
         {
-            return Err("is of another history".to_owned());
+            return Err(PlaceError::Damaged("is of another history".to_owned()));
         }
         let applied = state.apply(index, term, entry.as_ref());
         Versions::OURS
@@ -497,7 +553,10 @@ fn apply(segment: &Segment, last: Index, store: &mut Store, state: &mut State) -
         order.kept_gone.extend(applied.kept_gone);
     }
     if state.applied() != last {
-        return Err(format!("lacks entry {}", state.applied() + 1));
+        return Err(PlaceError::Damaged(format!(
+            "lacks entry {}",
+            state.applied() + 1
+        )));
     }
     order.state = state.take_changes();
     order.packs = state.pack(PACKING);
@@ -513,7 +572,7 @@ fn shown(time: Time) -> String {
 
 /// The contents of several pieces as one stream.
 struct Joined {
-    pieces: Box<dyn Iterator<Item = Result<Vec<u8>, String>>>,
+    pieces: Box<dyn Iterator<Item = Result<Vec<u8>, PlaceError>>>,
     piece: io::Cursor<Vec<u8>>,
 }
 

@@ -10,6 +10,7 @@ use rebound_aws::s3::Buckets;
 use tokio::io::AsyncReadExt as _;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+use super::error::PlaceError;
 use crate::config::PlaceConfig;
 
 /// Largest object that is read, in bytes: more than the largest file of the store.
@@ -23,15 +24,15 @@ pub(super) const STALL: Duration = Duration::from_secs(20);
 pub trait Storage: Send + Sync {
     /// What people call this key.
     fn url(&self, key: &str) -> String;
-    async fn put(&self, key: String, content: Bytes) -> Result<(), String>;
-    async fn put_secret_once(&self, key: String, content: Bytes, kms_key: &str) -> Result<(), String>;
-    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, String>;
-    async fn has(&self, key: String) -> Result<bool, String>;
-    async fn list(&self, prefix: String) -> Result<Vec<String>, String>;
-    async fn folders(&self, prefix: String) -> Result<Vec<String>, String>;
-    async fn delete(&self, key: String) -> Result<(), String>;
+    async fn put(&self, key: String, content: Bytes) -> Result<(), PlaceError>;
+    async fn put_secret_once(&self, key: String, content: Bytes, kms_key: &str) -> Result<(), PlaceError>;
+    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, PlaceError>;
+    async fn has(&self, key: String) -> Result<bool, PlaceError>;
+    async fn list(&self, prefix: String) -> Result<Vec<String>, PlaceError>;
+    async fn folders(&self, prefix: String) -> Result<Vec<String>, PlaceError>;
+    async fn delete(&self, key: String) -> Result<(), PlaceError>;
     /// Deletes what interrupted writes have left.
-    async fn tidy(&self, _prefix: String) -> Result<(), String> {
+    async fn tidy(&self, _prefix: String) -> Result<(), PlaceError> {
         Ok(())
     }
     /// True if the objects are known to be on the file system of this path.
@@ -46,7 +47,7 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    pub fn new(config: &PlaceConfig, name: String) -> Result<Bucket, String> {
+    pub fn new(config: &PlaceConfig, name: String) -> Result<Bucket, PlaceError> {
         let access = Access {
             endpoint: config.endpoint.clone(),
             keys: config.access_key_file.as_deref().map(access_key).transpose()?,
@@ -62,45 +63,46 @@ impl Storage for Bucket {
         format!("s3://{}/{key}", self.name)
     }
 
-    async fn put(&self, key: String, content: Bytes) -> Result<(), String> {
-        self.s3.write(&self.name, &key, content).await
+    async fn put(&self, key: String, content: Bytes) -> Result<(), PlaceError> {
+        Ok(self.s3.write(&self.name, &key, content).await?)
     }
 
-    async fn put_secret_once(&self, key: String, content: Bytes, kms_key: &str) -> Result<(), String> {
-        self.s3
+    async fn put_secret_once(&self, key: String, content: Bytes, kms_key: &str) -> Result<(), PlaceError> {
+        Ok(self
+            .s3
             .write_secret_once(&self.name, &key, content, kms_key)
-            .await
+            .await?)
     }
 
-    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, String> {
+    async fn get(&self, key: String) -> Result<Option<Vec<u8>>, PlaceError> {
         let Some(object) = self.s3.download(&self.name, &key).await? else {
             return Ok(None);
         };
         let (mut object, mut content) = (object.take(OBJECT_BYTES_MAX), Vec::<u8>::new());
         loop {
             let read = tokio::time::timeout(STALL, object.read_buf(&mut content)).await;
-            let read = read.map_err(|_| format!("no progress for {STALL:?}"))?;
-            if read.map_err(|error| error.to_string())? == 0 {
+            let read = read.map_err(|_| PlaceError::Unreachable(format!("no progress for {STALL:?}")))?;
+            if read.map_err(|error| PlaceError::Unreachable(error.to_string()))? == 0 {
                 return Ok(Some(content));
             }
         }
     }
 
-    async fn has(&self, key: String) -> Result<bool, String> {
-        self.s3.has(&self.name, &key).await
+    async fn has(&self, key: String) -> Result<bool, PlaceError> {
+        Ok(self.s3.has(&self.name, &key).await?)
     }
 
-    async fn list(&self, prefix: String) -> Result<Vec<String>, String> {
+    async fn list(&self, prefix: String) -> Result<Vec<String>, PlaceError> {
         let end = format!("{prefix}{}", char::MAX);
-        self.s3.keys(&self.name, &prefix, &end).await
+        Ok(self.s3.keys(&self.name, &prefix, &end).await?)
     }
 
-    async fn folders(&self, prefix: String) -> Result<Vec<String>, String> {
-        self.s3.folders(&self.name, &prefix).await
+    async fn folders(&self, prefix: String) -> Result<Vec<String>, PlaceError> {
+        Ok(self.s3.folders(&self.name, &prefix).await?)
     }
 
-    async fn delete(&self, key: String) -> Result<(), String> {
-        self.s3.delete(&self.name, &key).await
+    async fn delete(&self, key: String) -> Result<(), PlaceError> {
+        Ok(self.s3.delete(&self.name, &key).await?)
     }
 }
 
@@ -108,16 +110,16 @@ impl Storage for Bucket {
 /// must repeat, so it runs the work in place.
 pub async fn blocking<T: Send + 'static, E: ToString + Send + 'static>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
-) -> Result<T, String> {
+) -> Result<T, PlaceError> {
     if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-        return work().map_err(|error| error.to_string());
+        return work().map_err(|error| error.to_string().into());
     }
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| error.to_string())?
-        .map_err(|error| error.to_string())
+        .map_err(|error| error.to_string().into())
 }
 
-fn access_key(file: &Path) -> Result<(String, String), String> {
+fn access_key(file: &Path) -> Result<(String, String), PlaceError> {
     let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
     let key = text.trim().split_once(':');
     let (id, secret) = key.ok_or_else(|| format!("{}: write the access key as ID:SECRET", file.display()))?;

@@ -9,6 +9,7 @@ use std::sync::{MutexGuard, PoisonError};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::error::PlaceError;
 use super::history::History;
 
 const VERSIONS: &str = "versions/";
@@ -33,7 +34,7 @@ impl History {
     }
 
     /// The versions in a folder, in their order.
-    async fn list_versions(&self, folder: &str) -> Result<Vec<String>, String> {
+    async fn list_versions(&self, folder: &str) -> Result<Vec<String>, PlaceError> {
         let mut all = self.folder.list(folder).await?;
         all.retain(|version| parse(version).is_some());
         all.sort();
@@ -41,7 +42,7 @@ impl History {
     }
 
     /// Where the newest content of a path is.
-    pub async fn newest(&self, path: &str) -> Result<String, String> {
+    pub async fn newest(&self, path: &str) -> Result<String, PlaceError> {
         let folder = format!("{VERSIONS}{path}/");
         let newest = self.list_versions(&folder).await?.pop();
         self.reach(
@@ -52,7 +53,7 @@ impl History {
     }
 
     /// Gives a path new content.
-    pub async fn replace(&self, path: &str, content: Bytes) -> Result<(), String> {
+    pub async fn replace(&self, path: &str, content: Bytes) -> Result<(), PlaceError> {
         let is_known = self.numbers().contains_key(path);
         if !is_known {
             self.newest(path).await?;
@@ -67,7 +68,7 @@ impl History {
     }
 
     /// Deletes all versions but the newest of each path.
-    pub async fn expire_versions(&self) -> Result<(), String> {
+    pub async fn expire_versions(&self) -> Result<(), PlaceError> {
         let old = superseded(&self.list_versions(VERSIONS).await?);
         self.folder.delete(old).await
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use futures_util::stream::iter;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
+use rebound_aws::{Access, AwsError};
 use rebound_service::backend::{FileError, Name, Parts, UPLOADS_FOLDER};
 
 use super::folder::Folder;
@@ -91,7 +91,7 @@ impl fmt::Display for Bucket {
 }
 
 /// Each request has a time limit of its own, also each page of a list.
-async fn s3<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, FileError> {
+async fn s3<T>(request: impl Future<Output = Result<T, AwsError>>) -> Result<T, FileError> {
     let answer = request.await;
     answer.map_err(|why| FileError::Unavailable(format!("S3: {why}")))
 }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::health::Step;
 use super::{Copier, PAUSE, back_off};
-use crate::drivers::backups::{FileList, History, PIECE_BYTES, Segment, blocking};
+use crate::drivers::backups::{FileList, History, PIECE_BYTES, PlaceError, Segment, blocking};
 use crate::drivers::files::in_use;
 
 /// How often the copier looks for new files.
@@ -53,13 +53,13 @@ impl Copier<'_> {
     }
 
     /// The time of the oldest full backup.
-    async fn oldest(&self) -> Result<Time, String> {
+    async fn oldest(&self) -> Result<Time, PlaceError> {
         let listing = self.history.listing().await?;
         Ok(listing.fulls().next().map_or(Time(0), |full| full.at))
     }
 
     /// Deletes the expired copies of all shards, and writes nothing.
-    async fn free_room(&self, oldest: Time) -> Result<(), String> {
+    async fn free_room(&self, oldest: Time) -> Result<(), PlaceError> {
         for shard in 0..=SHARDS {
             self.expire_files(shard.checked_sub(1), oldest).await?;
         }
@@ -69,7 +69,7 @@ impl Copier<'_> {
     /// Compares the store with the place, and copies new files. Returns when the next comparison is due.
     ///
     /// A million uploads take minutes to compare. So new files are copied after each shard.
-    async fn follow_files(&self, pause: &mut Duration) -> Result<(), String> {
+    async fn follow_files(&self, pause: &mut Duration) -> Result<(), PlaceError> {
         let config = &self.server.config.backups;
         let mut every = Duration::from_secs(config.full_every_s).min(COMPARE_EVERY_MAX);
         if self.server.config.files.bucket.is_none() {
@@ -138,7 +138,7 @@ impl Copier<'_> {
         &self,
         after: Index,
         last: Index,
-    ) -> Result<Option<(Index, Vec<Name>)>, String> {
+    ) -> Result<Option<(Index, Vec<Name>)>, PlaceError> {
         let segment = Segment::new(self.server.entries(after, last).await?, None);
         blocking(move || {
             let (mut reached, mut names) = (None, Vec::new());
@@ -153,7 +153,7 @@ impl Copier<'_> {
     }
 
     /// Deletes a shard's expired copies, and then copies what the place lacks. Returns the shard's list.
-    async fn compare(&self, shard: Option<u32>, oldest: Time) -> Result<FileList, String> {
+    async fn compare(&self, shard: Option<u32>, oldest: Time) -> Result<FileList, PlaceError> {
         let (before, mut list, lacking) = self.expire_files(shard, oldest).await?;
         let copied = self.copy(lacking).await?;
         if shard.is_none() {
@@ -172,7 +172,7 @@ impl Copier<'_> {
         &self,
         shard: Option<u32>,
         oldest: Time,
-    ) -> Result<(FileList, FileList, Vec<Name>), String> {
+    ) -> Result<(FileList, FileList, Vec<Name>), PlaceError> {
         let copied = self.history.files(shard).await?;
         let stored = self.server.files.list(shard).await;
         let mut stored = stored.map_err(|error| error.to_string())?;
@@ -192,7 +192,7 @@ impl Copier<'_> {
     }
 
     /// Copies those of the files that the store still has, and returns them.
-    pub(super) async fn copy(&self, names: Vec<Name>) -> Result<Vec<Name>, String> {
+    pub(super) async fn copy(&self, names: Vec<Name>) -> Result<Vec<Name>, PlaceError> {
         let large = Mutex::new(());
         let copies = stream::iter(names).map(|name| self.copy_one(name, &large));
         let copied: Vec<Option<Name>> = copies
@@ -203,7 +203,7 @@ impl Copier<'_> {
         Ok(copied.into_iter().flatten().collect())
     }
 
-    async fn copy_one(&self, name: Name, large: &Mutex<()>) -> Result<Option<Name>, String> {
+    async fn copy_one(&self, name: Name, large: &Mutex<()>) -> Result<Option<Name>, PlaceError> {
         let failed = |error| format!("file {}: {error}", name.path());
         let Some(mut parts) = self.server.files.content(&name).await.map_err(failed)? else {
             return Ok(None);

@@ -16,7 +16,7 @@ use super::health::Step;
 use super::mend::Inspector;
 use super::{Copier, PAUSE, PAUSE_MAX};
 use crate::drivers::backup::BackupWriter;
-use crate::drivers::backups::{Full, HEAD, History, PIECE_BYTES, TestOutcome};
+use crate::drivers::backups::{Full, HEAD, History, PIECE_BYTES, PlaceError, TestOutcome, if_whole};
 
 /// Longest pause after a full backup has failed. Each attempt may read and send the whole state.
 const FAILED_PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -53,7 +53,7 @@ impl Copier<'_> {
                 Ok(Some(TestOutcome::Failed(_))) => is_wanted = true,
                 Ok(Some(_)) => may_expire = true,
                 Ok(None) => {}
-                Err(why) => tracing::debug!(why, "the test restore waits"),
+                Err(why) => tracing::debug!(%why, "the test restore waits"),
             }
             let test = self.head.lock().await.test.clone();
             let look_every = if is_saved || test.is_none_or(|test| test.outcome == TestOutcome::Begun) {
@@ -71,7 +71,7 @@ impl Copier<'_> {
     }
 
     /// Returns true if it has saved a full backup.
-    async fn save_if_due(&self, is_wanted: bool) -> Result<bool, String> {
+    async fn save_if_due(&self, is_wanted: bool) -> Result<bool, PlaceError> {
         let (now, head) = (self.now().await?, self.head.lock().await.clone());
         let due = head.full.at.0 + self.server.config.backups.full_every_s * SECOND;
         if !is_wanted && head.begun_us > 0 && now.0 < due {
@@ -111,7 +111,7 @@ impl Copier<'_> {
     }
 
     /// Writes the parts of a full backup, with one in memory at a time. Also returns its size before compression.
-    async fn save(&self, at: Time) -> Result<(Full, u64), String> {
+    async fn save(&self, at: Time) -> Result<(Full, u64), PlaceError> {
         let stopping = "this server is stopping";
         let (message, mut chunks) = self.server.node.backup().await.ok_or(stopping)?;
         let index = read_meta(&message)?.index;
@@ -144,7 +144,7 @@ impl Copier<'_> {
 
     /// Deletes the pieces that are too old, and the histories of ancestors that have ended long enough ago. The
     /// newest full backup that reads well stays, with all that follows it.
-    async fn expire(&self, inspector: &mut Inspector<'_>) -> Result<(), String> {
+    async fn expire(&self, inspector: &mut Inspector<'_>) -> Result<(), PlaceError> {
         let keep = self.server.config.backups.keep_days * 86_400 * SECOND;
         let head = self.head.lock().await.clone();
         let outcome = head.test.map(|test| test.outcome);
@@ -169,7 +169,7 @@ impl Copier<'_> {
         for id in &head.ancestors {
             let ancestor = History::new(&self.place, id);
             let has_ended = |written_us| written_us < head.begun_us && is_old(written_us);
-            if ancestor.head().await?.is_ok_and(|its| has_ended(its.written_us)) {
+            if if_whole(ancestor.head().await)?.is_some_and(|its| has_ended(its.written_us)) {
                 let mut paths = ancestor.folder.list("").await?;
                 // The head goes last, so that an interrupted deletion is taken up again.
                 paths.retain(|path| path != HEAD);

@@ -10,7 +10,10 @@ use rebound_service::backend::BackupHealth;
 use rebound_service::backend::upkeep::key;
 use tokio::time::Instant;
 
-/// A step counts as failed when it has failed for this long. Some count at once: see [`Step::grace`].
+use crate::drivers::backups::PlaceError;
+
+/// A step counts as failed when it has failed for this long. Some count at once, unless the fault may pass: see
+/// [`Step::grace`].
 const GRACE: Duration = Duration::from_secs(300);
 /// How often the metrics are set.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -31,6 +34,7 @@ pub(super) enum Step {
     Full,
     Expiry,
     RoomForTest,
+    PlaceForTest,
     Test,
 }
 
@@ -65,6 +69,7 @@ impl Step {
             Step::Full => "the full backup fails",
             Step::Expiry => "old backups are not deleted",
             Step::RoomForTest => "the test restore is skipped",
+            Step::PlaceForTest => "the test restore waits for its place",
             Step::Test => "the test restore has failed",
         }
     }
@@ -196,17 +201,19 @@ impl Health {
     }
 
     /// Raises or ends the alarm of a step.
-    pub(super) fn note(&self, url: &str, step: Step, outcome: Result<(), String>) {
+    pub(super) fn note(&self, url: &str, step: Step, outcome: Result<(), PlaceError>) {
         let topic = format!("{step:?} {url}");
-        let Err(why) = outcome else {
+        let Err(error) = outcome else {
             self.alarms.clear(&topic);
             return self.change(url, |place| drop(place.failing.remove(&step)));
         };
+        let why = error.to_string();
         self.alarms.raise(&topic, step.failure(), &why);
-        let from = Instant::now() + step.grace();
+        let from = Instant::now() + if error.may_pass() { GRACE } else { step.grace() };
         self.change(url, |place| {
             place.is_stuck |= step.holds_up();
-            place.failing.entry(step).or_insert((from, String::new())).1 = why
+            let earlier = place.failing.get(&step).map_or(from, |(earlier, _)| *earlier);
+            place.failing.insert(step, (from.min(earlier), why));
         });
     }
 
@@ -270,5 +277,16 @@ mod tests {
             after(GRACE).lag >= GRACE,
             "the place that is furthest behind counts"
         );
+    }
+
+    #[test]
+    fn a_new_leader_gives_a_busy_place_time_but_not_one_that_refuses() {
+        let health = Health::default();
+        let failures = |time| health.summary_at(Instant::now() + time).unwrap().failures.len();
+        health.add("a");
+        health.note("a", Step::Open, Err(PlaceError::Unreachable("SlowDown".into())));
+        assert_eq!([Duration::ZERO, GRACE].map(failures), [0, 1]);
+        health.note("a", Step::Open, Err(PlaceError::Refused("AccessDenied".into())));
+        assert_eq!(failures(Duration::ZERO), 1);
     }
 }

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::files::FILES_AT_ONCE;
 use super::{Copier, Sources};
 use crate::config::PlaceConfig;
-use crate::drivers::backups::{HEAD, History};
+use crate::drivers::backups::{HEAD, History, PlaceError};
 use crate::drivers::store::Disk;
 
 /// Time limit of the round. One request may hang in it.
@@ -68,7 +68,11 @@ impl LastRound {
         }
         let (outcomes, mut is_saved) = (join_all(rounds).await, true);
         for (place, outcome) in self.server.own_places().iter().zip(outcomes) {
-            match outcome.unwrap_or_else(|_| Err(format!("it has not ended within {ROUND_TIMEOUT:?}"))) {
+            match outcome.unwrap_or_else(|_| {
+                Err(PlaceError::Unreachable(format!(
+                    "it has not ended within {ROUND_TIMEOUT:?}"
+                )))
+            }) {
                 Ok(()) => tracing::info!(
                     place = place.url,
                     "the backups have all that this server has applied"
@@ -76,7 +80,7 @@ impl LastRound {
                 Err(why) => {
                     tracing::error!(
                         place = place.url,
-                        why,
+                        %why,
                         "the last copy to the backups has failed; keep the data directory"
                     );
                     is_saved = false;
@@ -86,7 +90,7 @@ impl LastRound {
         is_saved
     }
 
-    async fn copy_to(&self, settings: &PlaceConfig) -> Result<(), String> {
+    async fn copy_to(&self, settings: &PlaceConfig) -> Result<(), PlaceError> {
         let (server, testing) = (&self.server, Mutex::new(()));
         let lineage = self
             .lineage
@@ -94,8 +98,12 @@ impl LastRound {
             .ok_or("this server does not know its cluster")?;
         let id = History::id_of(&lineage.cluster, lineage.founded);
         let history = History::new(&server.places.open(settings)?, &id);
-        let (head, status) = (history.head().await??, server.node.status().status);
-        history.listing().await?.needed(&head)?;
+        let (head, status) = (history.head().await?, server.node.status().status);
+        history
+            .listing()
+            .await?
+            .needed(&head)
+            .map_err(PlaceError::Damaged)?;
         // A head that is further is that of a later leader.
         if head.index > status.applied || head.files_index == status.applied {
             return Ok(());
@@ -104,7 +112,7 @@ impl LastRound {
         if let Ok(Some(copier)) = &opened {
             return copier.finish(&status).await;
         }
-        if history.head().await??.index > status.applied {
+        if history.head().await?.index > status.applied {
             return Ok(());
         }
         opened.map(drop)
@@ -113,22 +121,29 @@ impl LastRound {
 
 impl Copier<'_> {
     /// Copies all up to the server's last entry. The log is copied even if a file fails.
-    async fn finish(&self, status: &Status) -> Result<(), String> {
+    async fn finish(&self, status: &Status) -> Result<(), PlaceError> {
         let (head, last) = (self.head.lock().await.clone(), status.applied);
         let files = timeout(FILES_TIMEOUT, self.finish_files(head.files_index, last).boxed()).await;
-        let files = files.unwrap_or_else(|_| Err(format!("files are left after {FILES_TIMEOUT:?}")));
+        let files = files.unwrap_or_else(|_| {
+            Err(PlaceError::Unreachable(format!(
+                "files are left after {FILES_TIMEOUT:?}"
+            )))
+        });
         let mut index = head.index;
         while index < last {
             let entries = self.server.entries(index, last).await?;
             if entries.is_empty() {
-                return Err(format!("this server lacks entry {}", index + 1));
+                return Err(PlaceError::Local(format!(
+                    "this server lacks entry {}",
+                    index + 1
+                )));
             }
             index += entries.len() as u64;
             self.write_segment(entries, (index == last).then_some(status.digest.0))
                 .await?;
         }
         // A new leader may have written meanwhile.
-        let mut head = self.history.head().await??;
+        let mut head = self.history.head().await?;
         if head.index <= last {
             head.reach(last, status.now);
             head.written_us = self.server.host.wall_us();
@@ -141,7 +156,7 @@ impl Copier<'_> {
     }
 
     /// Copies the uploads of the entries after `index`, and all other files that the place lacks.
-    async fn finish_files(&self, mut index: Index, last: Index) -> Result<(), String> {
+    async fn finish_files(&self, mut index: Index, last: Index) -> Result<(), PlaceError> {
         let stored = match self.server.files.list(None).await {
             Ok(stored) => stored,
             Err(_) => self
@@ -178,7 +193,7 @@ impl Copier<'_> {
         outcome
     }
 
-    async fn copy_unless_there(&self, name: &Name) -> Result<(), String> {
+    async fn copy_unless_there(&self, name: &Name) -> Result<(), PlaceError> {
         if !self.history.folder.has(&History::file_path(name)).await? {
             let names = vec![name.clone()];
             self.copy(names).await?;

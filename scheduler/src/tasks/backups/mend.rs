@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Copier;
 use super::health::Step;
-use crate::drivers::backups::{AUTHORITY, Head, Listing, Sealer};
+use crate::drivers::backups::{AUTHORITY, Head, Listing, PlaceError, Sealer, if_whole};
 use crate::drivers::files::scrub::{self, Faults, Progress, Scrubbed};
 
 /// How often the pieces of the newest state are listed in a folder.
@@ -70,23 +70,23 @@ impl<'a> Inspector<'a> {
         self.begun = Instant::now();
         self.good.retain(|_, read| read.elapsed() < lasts);
         let state = self.inspect_state(&head).await;
-        if let Ok(found) = &state {
+        let is_broken = state.as_ref().is_err_and(PlaceError::is_damage);
+        if state.is_ok() || is_broken {
             let was_broken = copier
                 .server
                 .health
                 .failing(Step::State)
                 .contains(&copier.settings.url);
-            copier.note(Step::State, found.clone());
-            if was_broken && found.is_ok() {
+            copier.note(Step::State, state.clone());
+            if was_broken && !is_broken {
                 copier.log_wanted.notify_one();
             }
             // A place that has lost a piece may have lost files too.
-            if !was_broken && found.is_err() {
+            if !was_broken && is_broken {
                 copier.files_wanted.lock().await.get_or_insert_default();
             }
         }
-        let is_broken = matches!(state, Ok(Err(_)));
-        let inspected = state.and(self.inspect_rest(&head).await);
+        let inspected = if_whole(state).and(self.inspect_rest(&head).await);
         self.due = self.begun
             + if inspected.is_ok() {
                 self.every()
@@ -97,8 +97,8 @@ impl<'a> Inspector<'a> {
         is_broken
     }
 
-    /// The inner error names a piece that is missing or damaged.
-    async fn inspect_state(&mut self, head: &Head) -> Result<Result<(), String>, String> {
+    /// Reads the pieces of the newest state. Damage sets the place back to what it can still restore.
+    async fn inspect_state(&mut self, head: &Head) -> Result<(), PlaceError> {
         let copier = self.copier;
         let mut listing = copier.history.listing().await?;
         let needed = listing.needed(head);
@@ -107,23 +107,26 @@ impl<'a> Inspector<'a> {
             .err()
             .map(|why| format!("{}{why}", copier.history.folder));
         for path in needed.unwrap_or_default() {
-            if let Err(why) = self.read(&path).await? {
-                listing.leave_out(&path);
-                fault = Some(why);
-                break;
+            match self.read(&path).await {
+                Err(PlaceError::Damaged(why)) => {
+                    listing.leave_out(&path);
+                    fault = Some(why);
+                    break;
+                }
+                read => read?,
             }
         }
         let Some(why) = fault else {
-            return Ok(Ok(()));
+            return Ok(());
         };
         let until = listing.restorable(head).map_or(head.begun_us, |until| until.0);
         let lag = Duration::from_micros(copier.now().await?.0.saturating_sub(until));
         copier.server.health.set_back(&copier.settings.url, lag);
-        Ok(Err(why))
+        Err(PlaceError::Damaged(why))
     }
 
     /// Checks the key, and has a bad authority or list of files written again.
-    async fn inspect_rest(&self, head: &Head) -> Result<(), String> {
+    async fn inspect_rest(&self, head: &Head) -> Result<(), PlaceError> {
         let (copier, history) = (self.copier, &self.copier.history);
         let sealer = Sealer::of(
             &copier.place,
@@ -133,31 +136,34 @@ impl<'a> Inspector<'a> {
         )
         .await?;
         if !sealer.recipients().contains(&head.recipient) {
-            return Err(format!("the key is no longer that of {}", head.recipient));
+            return Err(PlaceError::Local(format!(
+                "the key is no longer that of {}",
+                head.recipient
+            )));
         }
         if head.files_index > 0 && history.file_list(None).await?.is_none() {
             copier.files_wanted.lock().await.get_or_insert_default();
         }
         if head.has_authority
-            && history
-                .read(&copier.opener, &history.newest(AUTHORITY).await?)
-                .await?
-                .is_err()
+            && if_whole(
+                history
+                    .read(&copier.opener, &history.newest(AUTHORITY).await?)
+                    .await,
+            )?
+            .is_none()
         {
             copier.authority.lock().await.clear();
         }
         // The next copy of the log replaces a bad head, but cannot make one readable.
-        history.head().await.map(drop)
+        if_whole(history.head().await).map(drop)
     }
 
-    async fn read(&mut self, path: &str) -> Result<Result<(), String>, String> {
+    async fn read(&mut self, path: &str) -> Result<(), PlaceError> {
         if !self.good.contains_key(path) {
-            if let Err(why) = self.copier.history.read(&self.copier.opener, path).await? {
-                return Ok(Err(why));
-            }
+            self.copier.history.read(&self.copier.opener, path).await?;
             self.good.insert(path.to_owned(), self.begun);
         }
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// The time of the newest full backup whose parts all read well; 0 if there is none.
@@ -167,7 +173,7 @@ impl<'a> Inspector<'a> {
             let parts = listing.parts(full).unwrap_or_default();
             let mut is_good = !parts.is_empty();
             for path in parts {
-                is_good = is_good && self.read(path).await == Ok(Ok(()));
+                is_good = is_good && self.read(path).await.is_ok();
             }
             if is_good {
                 return full.at;
@@ -190,45 +196,35 @@ impl Copier<'_> {
                     continue;
                 }
                 if let Err(why) = self.put_one_back(&name).await {
-                    tracing::warn!(why, "a lost file cannot be put back from these backups");
+                    tracing::warn!(%why, "a lost file cannot be put back from these backups");
                 }
                 tried.insert(name, Instant::now());
             }
         }
     }
 
-    async fn put_one_back(&self, name: &Name) -> Result<(), String> {
-        let content = self.history.read_file(&self.opener, name).await??;
+    async fn put_one_back(&self, name: &Name) -> Result<(), PlaceError> {
+        let content = self.history.read_file(&self.opener, name).await?;
         let stored = self.server.files.put_back(name, content.into()).await;
-        stored.map_err(|error| error.to_string())
+        stored.map_err(|error| error.to_string().into())
     }
 
     /// Reads the place's files again and again, and replaces bad ones. Never returns.
     pub(super) async fn scrub(&self) {
         let progress = self.head.lock().await.scrub.clone();
         let every = self.server.config.backups.scrub_every(self.settings);
-        scrub::run(&mut Copies(self), progress, every).await;
-    }
-}
-
-/// The files in a place.
-struct Copies<'a>(&'a Copier<'a>);
-
-#[tonic::async_trait]
-impl Scrubbed for Copies<'_> {
-    async fn time(&mut self) -> Result<Time, String> {
-        self.0.now().await
+        let mut copies = Copies {
+            copier: self,
+            unreachable: BTreeSet::new(),
+        };
+        scrub::run(&mut copies, progress, every).await;
     }
 
-    async fn names(&mut self, shard: Option<u32>) -> Result<BTreeSet<Name>, String> {
-        self.0.history.files(shard).await
-    }
-
-    async fn examine(&mut self, name: &Name) -> Result<usize, String> {
-        let Copier { history, opener, .. } = self.0;
-        let why = match history.read_file(opener, name).await? {
-            Ok(content) => return Ok(content.len()),
-            Err(why) => why,
+    /// Reads a file, and replaces it if it is bad. Returns its size.
+    async fn mend_file(&self, name: &Name) -> Result<usize, PlaceError> {
+        let why = match self.history.read_file(&self.opener, name).await {
+            Err(PlaceError::Damaged(why)) => why,
+            content => return Ok(content?.len()),
         };
         tracing::warn!(
             why,
@@ -236,17 +232,51 @@ impl Scrubbed for Copies<'_> {
         );
         // If the store lacks it too, it is not in use, or the store's own alarm names it.
         let names = vec![name.clone()];
-        if self.0.copy(names).await?.is_empty() {
+        if self.copy(names).await?.is_empty() {
             return Ok(0);
         }
-        Ok(history.read_file(opener, name).await??.len())
+        Ok(self.history.read_file(&self.opener, name).await?.len())
+    }
+}
+
+/// The files in a place.
+struct Copies<'a> {
+    copier: &'a Copier<'a>,
+    /// The files that have met a fault that may pass, since the last record.
+    unreachable: BTreeSet<Name>,
+}
+
+#[tonic::async_trait]
+impl Scrubbed for Copies<'_> {
+    async fn time(&mut self) -> Result<Time, String> {
+        self.copier.now().await.map_err(|error| error.to_string())
+    }
+
+    async fn names(&mut self, shard: Option<u32>) -> Result<BTreeSet<Name>, String> {
+        let names = self.copier.history.files(shard).await;
+        names.map_err(|error| error.to_string())
+    }
+
+    async fn examine(&mut self, name: &Name) -> Result<usize, String> {
+        self.copier.mend_file(name).await.map_err(|error| {
+            self.unreachable.extend(error.may_pass().then(|| name.clone()));
+            error.to_string()
+        })
     }
 
     async fn record(&mut self, progress: &Progress, faults: Faults, outcome: Result<(), String>) {
-        self.0
-            .note(Step::Copies, faults.into_values().next().map_or(Ok(()), Err));
-        self.0.note(Step::Scrub, outcome);
+        let unreachable = std::mem::take(&mut self.unreachable);
+        let worst = match faults
+            .into_iter()
+            .min_by_key(|(name, _)| unreachable.contains(name))
+        {
+            Some((name, why)) if unreachable.contains(&name) => Err(PlaceError::Unreachable(why)),
+            Some((_, why)) => Err(PlaceError::Refused(why)),
+            None => Ok(()),
+        };
+        self.copier.note(Step::Copies, worst);
+        self.copier.note(Step::Scrub, outcome.map_err(PlaceError::from));
         // The next copy of the log writes it.
-        self.0.head.lock().await.scrub.clone_from(progress);
+        self.copier.head.lock().await.scrub.clone_from(progress);
     }
 }

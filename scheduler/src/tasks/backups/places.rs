@@ -2,7 +2,7 @@
 //! own: so it tries the very code and key that a person would use, and a failure cannot end the server.
 
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +11,11 @@ use serde::Deserialize;
 use tokio::process::Command;
 
 use crate::config::{Config, PlaceConfig};
-use crate::drivers::backups::Place;
+use crate::drivers::backups::{Place, PlaceError};
 use crate::drivers::memory::Memory;
 
+/// The kind of error in the JSON of `rebound operator backup`, if the fault may pass.
+pub const UNREACHABLE: &str = "place_unreachable";
 /// Time limit of a test.
 const TEST_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// How many files a test reads. It only looks that the others are there, since reading another region costs money.
@@ -24,11 +26,11 @@ const MARGIN_MIB: u64 = 128;
 /// The world outside the server, as backups see it.
 #[tonic::async_trait]
 pub trait Places: Send + Sync {
-    fn open(&self, place: &PlaceConfig) -> Result<Place, String>;
+    fn open(&self, place: &PlaceConfig) -> Result<Place, PlaceError>;
     /// Fails if a test restore would take the server's memory.
-    fn has_room_for_test(&self) -> Result<(), String>;
+    fn has_room_for_test(&self) -> Result<(), PlaceError>;
     /// Tries to restore a history up to an entry. Fails if the state cannot be restored.
-    async fn test(&self, place: &PlaceConfig, history: &str, index: Index) -> Result<Findings, String>;
+    async fn test(&self, place: &PlaceConfig, history: &str, index: Index) -> Result<Findings, PlaceError>;
     /// Deletes what a test has left, also one that was interrupted.
     async fn clean_up(&self);
 }
@@ -53,11 +55,11 @@ impl ConfiguredPlaces {
 
 #[tonic::async_trait]
 impl Places for ConfiguredPlaces {
-    fn open(&self, place: &PlaceConfig) -> Result<Place, String> {
+    fn open(&self, place: &PlaceConfig) -> Result<Place, PlaceError> {
         Place::open(place)
     }
 
-    fn has_room_for_test(&self) -> Result<(), String> {
+    fn has_room_for_test(&self) -> Result<(), PlaceError> {
         Memory::read().map_or(Ok(()), check_room)
     }
 
@@ -66,7 +68,7 @@ impl Places for ConfiguredPlaces {
         let _ = tokio::fs::remove_dir_all(self.scratch()).await;
     }
 
-    async fn test(&self, place: &PlaceConfig, history: &str, index: Index) -> Result<Findings, String> {
+    async fn test(&self, place: &PlaceConfig, history: &str, index: Index) -> Result<Findings, PlaceError> {
         let scratch = &*self.scratch();
         self.clean_up().await;
         let made = tokio::fs::create_dir(scratch).await;
@@ -117,27 +119,34 @@ impl Places for ConfiguredPlaces {
             .into_iter::<Findings>()
             .next()
         else {
-            let said = String::from_utf8_lossy(&output.stderr);
-            return Err(format!(
-                "{} ({})",
-                said.trim().trim_start_matches("rebound: "),
-                output.status
-            ));
+            return Err(failure(&output));
         };
         if answer.problems.is_empty() {
-            return Err(format!("it has ended with {}", output.status));
+            return Err(PlaceError::Local(format!("it has ended with {}", output.status)));
         }
         Ok(answer)
     }
 }
 
+/// Why a test has given no answer. One that crashed has printed no JSON.
+fn failure(output: &Output) -> PlaceError {
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let why = json["error"]["message"].as_str().unwrap_or(stderr.trim());
+    if json["error"]["kind"] == UNREACHABLE {
+        PlaceError::Unreachable(why.to_owned())
+    } else {
+        PlaceError::Local(format!("{why} ({})", output.status))
+    }
+}
+
 /// Fails unless the state fits into memory a second time. What the server holds stands for its size.
-fn check_room(memory: Memory) -> Result<(), String> {
+fn check_room(memory: Memory) -> Result<(), PlaceError> {
     let (needed, available) = (memory.own_mib + MARGIN_MIB, memory.available_mib);
     if available < needed {
-        return Err(format!(
+        return Err(PlaceError::Local(format!(
             "it needs about {needed} MiB of memory, and {available} MiB are available; give the server more"
-        ));
+        )));
     }
     Ok(())
 }
@@ -153,7 +162,7 @@ mod tests {
             own_mib,
         };
         assert_eq!(check_room(with(700)), Ok(()));
-        let why = check_room(with(800)).unwrap_err();
+        let why = check_room(with(800)).unwrap_err().to_string();
         assert!(why.contains("928 MiB of memory, and 800 MiB"), "{why}");
     }
 }

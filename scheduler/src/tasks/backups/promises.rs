@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::health::{Step, set_gauges};
 use super::{Copier, PAUSE, Sources, back_off};
 use crate::config::PlaceConfig;
-use crate::drivers::backups::History;
+use crate::drivers::backups::{History, PlaceError};
 
 /// How often the leader compares its places' health with the promises.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -24,15 +24,15 @@ pub(super) fn identity_path(identity: u64) -> String {
 }
 
 impl Sources {
-    async fn promises(&self) -> Result<Promises, String> {
+    async fn promises(&self) -> Result<Promises, PlaceError> {
         self.upkeep
             .change_promises(&|_| {})
             .await
-            .map_err(|error| error.to_string())
+            .map_err(|error| PlaceError::Unreachable(error.to_string()))
     }
 
     /// The identity that a place must have, if the cluster knows it.
-    pub(super) async fn promised(&self, url: &str) -> Result<Option<u64>, String> {
+    pub(super) async fn promised(&self, url: &str) -> Result<Option<u64>, PlaceError> {
         Ok(self.promises().await?.get(key(url)).map(|one| one.identity))
     }
 
@@ -64,7 +64,7 @@ impl Sources {
                     self.config.server
                 );
                 self.health.add(url);
-                self.health.note(url, Step::Settings, Err(why));
+                self.health.note(url, Step::Settings, Err(why.into()));
             }
             if let Some(at) = promise.stuck_at {
                 self.health
@@ -104,14 +104,14 @@ impl Sources {
         }
     }
 
-    async fn finds_backups(&self, settings: &PlaceConfig) -> Result<(), String> {
+    async fn finds_backups(&self, settings: &PlaceConfig) -> Result<(), PlaceError> {
         let Some(lineage) = self.own_lineage().await else {
             return Ok(());
         };
         let id = History::id_of(&lineage.cluster, lineage.founded);
         let has = self.places.open(settings)?.folders().await?.contains(&id);
         has.then_some(())
-            .ok_or_else(|| "it is not mounted, or the leader writes to another one".to_owned())
+            .ok_or_else(|| "it is not mounted, or the leader writes to another one".into())
     }
 }
 
@@ -132,12 +132,15 @@ pub async fn follow(server: &Sources) {
             if !suspects.insert(place.url.clone()) {
                 tracing::warn!(
                     place = place.url,
-                    why,
+                    %why,
                     "this server's folder lacks the cluster's backups"
                 );
                 set_gauges(&place.url, Duration::ZERO, 1);
                 incidents::failed(Failure::BackupFolder);
             }
+        }
+        if suspects.is_empty() {
+            incidents::ended(Failure::BackupFolder);
         }
     }
 }
@@ -145,7 +148,7 @@ pub async fn follow(server: &Sources) {
 impl Copier<'_> {
     /// True if the place is still the one that was opened. The first call marks a new place: that needs room, so it must
     /// not come before the expiry.
-    pub(super) async fn is_same_place(&self) -> Result<bool, String> {
+    pub(super) async fn is_same_place(&self) -> Result<bool, PlaceError> {
         let mut is_marked = self.is_marked.lock().await;
         let path = identity_path(self.identity);
         if !*is_marked {
@@ -163,7 +166,7 @@ impl Copier<'_> {
                 Err(why) if why.rejection().is_some() => {
                     tracing::warn!(%why, "the cluster cannot remember a place for backups");
                 }
-                Err(why) => return Err(why.to_string()),
+                Err(why) => return Err(PlaceError::Unreachable(why.to_string())),
                 Ok(_) => {}
             }
             *is_marked = true;
@@ -173,7 +176,7 @@ impl Copier<'_> {
     }
 
     /// Keeps a write from landing on a bare mount point. A bucket has none, and would bill the look.
-    pub(super) async fn check_mount(&self) -> Result<(), String> {
+    pub(super) async fn check_mount(&self) -> Result<(), PlaceError> {
         let is_marked = *self.is_marked.lock().await;
         if is_marked && self.settings.bucket().is_none() {
             self.check_place().await?;
@@ -182,11 +185,14 @@ impl Copier<'_> {
     }
 
     /// Fails unless [`Self::is_same_place`].
-    pub(super) async fn check_place(&self) -> Result<(), String> {
+    pub(super) async fn check_place(&self) -> Result<(), PlaceError> {
         if self.is_same_place().await? {
             return Ok(());
         }
         self.log_wanted.notify_one();
-        Err(format!("{} has lost its identity", self.history.folder))
+        Err(PlaceError::Local(format!(
+            "{} has lost its identity",
+            self.history.folder
+        )))
     }
 }

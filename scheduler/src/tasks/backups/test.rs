@@ -5,7 +5,7 @@ use rebound_service::backend::Name;
 
 use super::Copier;
 use super::health::Step;
-use crate::drivers::backups::{Test, TestOutcome};
+use crate::drivers::backups::{PlaceError, Test, TestOutcome};
 
 /// After a test that has failed, the next one comes after this many seconds at most.
 const RETRY_S: u64 = 6 * 3600;
@@ -13,8 +13,8 @@ const RETRY_S: u64 = 6 * 3600;
 const RESUME_S: u64 = 600;
 
 impl Copier<'_> {
-    /// Returns the outcome, if a test has run. One that is skipped stays due.
-    pub(super) async fn test_if_due(&self) -> Result<Option<TestOutcome>, String> {
+    /// Returns the outcome, if a test has run. One that is skipped, or cannot reach its place, stays due.
+    pub(super) async fn test_if_due(&self) -> Result<Option<TestOutcome>, PlaceError> {
         let (at, head) = (self.now().await?, self.head.lock().await.clone());
         let every = self.server.config.backups.test_every_s;
         let due = head.test.as_ref().map_or(0, |test| match test.outcome {
@@ -31,7 +31,7 @@ impl Copier<'_> {
         self.note(Step::RoomForTest, room.clone());
         room?;
         // Note the test before it runs: one that takes the machine down must not be repeated at each start.
-        let outcome = match head.test.map(|test| test.outcome) {
+        let outcome = match head.test.clone().map(|test| test.outcome) {
             None | Some(TestOutcome::Passed) => TestOutcome::Begun,
             Some(TestOutcome::Begun) => TestOutcome::Failed("two in a row were interrupted".to_owned()),
             Some(failed) => failed,
@@ -40,8 +40,18 @@ impl Copier<'_> {
             .await?;
         let tested = self.test(head.index, head.full.at).await;
         self.server.places.clean_up().await;
+        if tested.as_ref().is_err_and(PlaceError::may_pass) {
+            self.note(Step::PlaceForTest, tested);
+            self.head.lock().await.test = head.test;
+            self.log_wanted.notify_one();
+            return Ok(None);
+        }
+        self.note(Step::PlaceForTest, Ok(()));
         self.note(Step::Test, tested.clone());
-        let outcome = tested.map_or_else(TestOutcome::Failed, |()| TestOutcome::Passed);
+        let outcome = tested.map_or_else(
+            |why| TestOutcome::Failed(why.to_string()),
+            |()| TestOutcome::Passed,
+        );
         if outcome == TestOutcome::Passed {
             tracing::info!(
                 place = self.settings.url,
@@ -61,7 +71,7 @@ impl Copier<'_> {
         Ok(Some(outcome))
     }
 
-    async fn test(&self, index: Index, full_at: Time) -> Result<(), String> {
+    async fn test(&self, index: Index, full_at: Time) -> Result<(), PlaceError> {
         let found = self
             .server
             .places
@@ -76,6 +86,6 @@ impl Copier<'_> {
         }
         let bad = found.bad_files.iter().filter_map(|path| Name::at(path));
         *self.files_wanted.lock().await = Some(bad.collect());
-        Err(found.problems.join("; "))
+        Err(PlaceError::Damaged(found.problems.join("; ")))
     }
 }
