@@ -452,6 +452,7 @@ impl SimCloud {
                 started,
                 pool: one.pool.clone(),
                 launch: one.launch,
+                reason: String::new(),
                 running: (one.runs <= now && one.stopped.is_none()).then(|| wall(one.runs)),
                 stopped: one.stopped.map(&wall),
                 ended: one

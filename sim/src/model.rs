@@ -171,6 +171,7 @@ impl Model {
             | Command::LaunchSettled(_)
             | Command::MachinesObserved(_)
             | Command::NeverJoined(_)
+            | Command::Health(_)
             | Command::Freeze { .. } => self.machines_change((index, id), &entry.command),
             Command::WorkerLost { worker } | Command::WorkerLeft { worker } => self.lose(index, *worker),
             Command::WorkerDrain { worker } => {

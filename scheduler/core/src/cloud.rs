@@ -63,6 +63,17 @@ pub struct Labels {
 }
 
 impl CloudCall {
+    /// The call's kind in one word, and its region.
+    pub fn target(&self) -> (&'static str, &str) {
+        match self {
+            CloudCall::Launch { wanted, .. } => ("launch", &wanted.region),
+            CloudCall::Terminate { region, .. } => ("terminate", region),
+            CloudCall::Stop { region, .. } => ("stop", region),
+            CloudCall::Start { region, .. } => ("start", region),
+            CloudCall::List { region, .. } => ("list", region),
+        }
+    }
+
     /// True if the call changes something in the cloud.
     pub fn is_mutating(&self) -> bool {
         !matches!(self, CloudCall::List { .. })
@@ -104,6 +115,8 @@ pub enum CloudOutcome {
     Refused { why: String },
     /// It is unknown whether the call had an effect.
     Unknown,
+    /// Like `Unknown`, with the error that the cloud or the network gave.
+    Failed { why: String },
 }
 
 /// What a cloud reports about a machine without being asked.
@@ -154,6 +167,9 @@ pub struct ListedMachine {
     pub stopped: Option<Time>,
     /// When the machine ended, and whether the cloud took it back; `None`: it has not ended.
     pub ended: Option<(Time, bool)>,
+    /// The cloud's reason for the machine's end or stop; empty if it gives none.
+    #[serde(default)]
+    pub reason: String,
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ pub mod agent;
 pub mod audit;
 pub mod client;
 pub mod fleet;
+pub mod health;
 pub mod ledger;
 pub mod policy;
 pub mod pools;

@@ -254,6 +254,8 @@ pub enum Command {
     Past(crate::state::past::PastCommand),
     /// Ends the user's session whose link was made at this time.
     SignOut { user: Subject, session: Time },
+    /// Records the parts of the cloud that the leader doubts. Also releases a brake that need not wait for a person.
+    Health(crate::state::Doubts),
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -352,6 +354,7 @@ impl Command {
             }
             Command::SecretUsed { hash } => hash.len(),
             Command::SignOut { user, .. } => user.bytes(),
+            Command::Health(doubts) => doubts.0.values().map(|doubt| doubt.words.len() + 128).sum(),
             Command::Delegated { command } => command.bytes(),
             Command::Environment(change) => change
                 .places()
@@ -389,6 +392,7 @@ impl Command {
             Command::MemberMove { .. } => version::MOVE,
             Command::Past(_) => version::PAST_VISITS,
             Command::SignOut { .. } => version::SIGN_OUT,
+            Command::Health(_) => version::HEALTH,
             Command::Roll(_) => version::ROLLS,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
             Command::Visit(command) => command.since(),

@@ -10,6 +10,7 @@ pub(crate) mod arrivals;
 pub(crate) mod calls;
 pub(crate) mod dry_run;
 pub(crate) mod failing_workers;
+pub(crate) mod health;
 pub(crate) mod influx;
 pub(crate) mod observe;
 pub(crate) mod outlook;
@@ -20,6 +21,7 @@ pub(crate) mod refusals;
 pub mod sleep;
 pub(crate) mod speed;
 pub(crate) mod trial;
+mod troubles;
 mod type_speeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +38,7 @@ use crate::policy::{Foresight, Mode};
 use crate::state::State;
 use crate::state::fleet::machines::EndReason;
 use crate::state::work::jobs::Job;
-use crate::state::work::workers::SessionState;
+
 use crate::types::{EnvId, Index, JobId, Mono, Now, ReplicaId, SpecId, Term, Time, WorkerId};
 use crate::version::{Build, IDS};
 
@@ -45,6 +47,7 @@ use arrivals::Arrivals;
 use calls::CloudCalls;
 use dry_run::DryRunLog;
 use failing_workers::FailingWorkers;
+use health::{Health, Round};
 use influx::Influx;
 use recent_load::RecentLoad;
 
@@ -55,6 +58,7 @@ pub use observe::{ObserveFor, WorkerInfo, observe};
 pub use outlook::Outlook;
 pub use pace::Pace;
 pub use trial::{Difference, Tally, TrialLog};
+pub use troubles::Trouble;
 
 /// µs of silence after which a worker gets no new work, long before the worker's lease ends.
 const QUIET: u64 = 3 * WORKER_HEARTBEAT;
@@ -182,9 +186,10 @@ pub struct Leader {
     pub look_back: bool,
     /// Workers whose `WorkerLost` is proposed and not applied yet.
     pub losing: BTreeSet<WorkerId>,
-    /// The worker that this leader drains because photos keep failing on it. Stays set until the worker's session ends;
-    /// see [`Leader::to_replace`].
-    pub replacing: Option<WorkerId>,
+    /// Which machines and parts of the cloud do not work.
+    pub(crate) health: Health,
+    /// How attempts have ended lately, for monitoring.
+    pub(crate) outcomes: troubles::RecentOutcomes,
     /// Jobs whose `CloseExpired` is proposed and not applied yet.
     pub closing: BTreeSet<JobId>,
     /// The cluster's clock when this leader last proposed an entry only to record the time.
@@ -273,7 +278,8 @@ impl Leader {
             looked_back: 0,
             look_back: false,
             losing: BTreeSet::new(),
-            replacing: None,
+            health: Health::default(),
+            outcomes: Default::default(),
             closing: BTreeSet::new(),
             clock_written: Time(0),
             sleep_checked: (0, 0),
@@ -336,6 +342,7 @@ impl Leader {
             cursors,
             failures,
             at_risk,
+            is_condemned: self.health.readers.condemned.contains(&worker),
             elapsed,
         })
     }
@@ -348,7 +355,7 @@ impl Leader {
         !self.ready || elapsed.saturating_sub(self.ready_at) <= settings.lease + settings.grace
     }
 
-    /// The state's [`fleet`], with what only this leader knows of the cloud's refusals and quotas.
+    /// The state's [`fleet`], with what only this leader knows of health and quotas.
     pub(crate) fn fleet(
         &self,
         state: &State,
@@ -356,10 +363,16 @@ impl Leader {
         clock_rate: u64,
         done: Vec<MinuteCounts>,
     ) -> Option<Fleet> {
-        let mut fleet = fleet(state, now, &self.market, clock_rate, done, |worker| {
-            self.paces.get(&worker)
-        })?;
-        self.calls.families.close(now, &mut fleet);
+        let mut fleet = observe::fleet::with_health(
+            state,
+            now,
+            &self.market,
+            &self.health,
+            clock_rate,
+            done,
+            |worker| self.paces.get(&worker),
+        )?;
+        fleet.control.doubts.clone_from(&self.health.doubts);
         fleet.quotas = self.calls.quotas.view(now, state, &self.market.quotas);
         Some(fleet)
     }
@@ -369,6 +382,11 @@ impl Leader {
     pub fn request_round(&mut self, state: &State, now: Now, running: u64, clock_rate: u64) -> Option<Fleet> {
         let elapsed = running.saturating_mul(clock_rate);
         let control = state.control.stored()?;
+        if control.policy.mode != Mode::Act {
+            // No other machine will come, so no photo may wait for one.
+            self.plan_wanted |= !std::mem::take(&mut self.failed.trust).is_empty();
+            self.health.readers = Default::default();
+        }
         let soon = self
             .last_round
             .is_some_and(|at| elapsed.saturating_sub(at) < SCALING_ROUND_EVERY);
@@ -381,6 +399,13 @@ impl Leader {
         let now = self.clock.peek(now).max(state.now());
         let done = self.recent_done.past_minutes(now);
         self.calls.quotas.refresh(now, state);
+        if control.policy.mode == Mode::Act {
+            let (mut health, policy) = (std::mem::take(&mut self.health), &control.policy);
+            health.judge(Round { state, policy, now }, self, clock_rate);
+            self.health = health;
+            self.plan_wanted |= self.failed.trust != self.health.readers.trust;
+            self.failed.trust.clone_from(&self.health.readers.trust);
+        }
         let mut fleet = self.fleet(state, now, clock_rate, done)?;
         let steady = self
             .recent_arrivals
@@ -462,24 +487,6 @@ impl Leader {
         };
         let live = state.workers.iter_live().map(|(id, _)| id);
         live.filter(|id| !self.losing.contains(id) && over(id)).collect()
-    }
-
-    /// Picks a worker to drain because photos keep failing on it although they succeed elsewhere. Its machine must be
-    /// one that the cluster bought, and the cluster must be allowed to buy more. The machine ends once it is drained,
-    /// and the buying policy replaces it if needed. Only one worker is drained at a time, so that an outage that
-    /// affects many workers does not end them all.
-    pub fn to_replace(&self, state: &State) -> Option<WorkerId> {
-        if self.replacing.is_some() || !state.control.may_buy() {
-            return None;
-        }
-        let live = |id: &WorkerId| {
-            state
-                .workers
-                .live(*id)
-                .is_some_and(|one| one.state == SessionState::Active)
-        };
-        let mut hopeless = self.failing_workers.hopeless().filter(live);
-        hopeless.find(|id| state.machines.of_worker(*id).is_some())
     }
 }
 

@@ -82,17 +82,17 @@ pub struct Caps {
 }
 
 /// Guards against launches that go wrong. `canary` limits how many machines of a new image version are requested.
-/// `never_joined`, `launches`, `photo_cost` and `bill_apart` stop all launches until a person allows them again.
+/// `photo_cost` and `bill_apart` stop all launches until a person allows them again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaunchBrakes {
     /// While no machine of a new image version has joined, at most this many machines of that version may be starting.
     pub canary: u32,
-    /// Launches stop once this many machines in a row, all of one image version, have never joined.
+    /// After this many purchases in a row have not joined, a part of the cloud gets only probes.
     pub never_joined: u32,
     /// A machine whose agent has not joined this many µs after the machine began to run counts as one that never
     /// joined. The cluster also waits this long for an agent that was lost, and for a machine to stop.
     pub join_within: u64,
-    /// Launches stop once there were this many launches within an hour. The hour begins with the first of them.
+    /// After this many launches, the next wait until the hour is over. It begins with the first of them.
     pub launches: u32,
     /// Launches stop if the recent cost per photo exceeds that of the week before by more than this factor. Recent
     /// means in the current and the previous hour. The check is skipped if little was spent recently, or if few photos
@@ -230,7 +230,7 @@ pub struct BuyingPolicy {
     pub stale_after: u64,
     /// Hard limits on machines and money.
     pub caps: Caps,
-    /// Guards against launches that go wrong. Most of them stop all launches until a person allows launches again.
+    /// Guards against launches that go wrong.
     pub brakes: LaunchBrakes,
     /// Limits that close a spot pool for a while because the cloud takes its machines back.
     pub breaker: Breaker,

@@ -24,6 +24,7 @@ mod costs;
 mod documents;
 mod facts;
 mod fleet;
+mod generation_flaws;
 mod jobs;
 mod map;
 mod overview;

@@ -60,6 +60,7 @@ pub use cluster::totals::Totals;
 pub use fleet::buying::{Settled, Started};
 pub use fleet::control::{Brake, Control, Trial};
 pub use fleet::decisions::DecisionKind;
+pub use fleet::doubts::{Doubt, Doubts, Fault, Part};
 pub use fleet::generations;
 pub use fleet::launches::{Choice, ClosureReason, Launch, LaunchSpec, Outcome};
 pub use fleet::ledger::Ledger;
@@ -439,6 +440,7 @@ impl State {
             Command::LaunchSettled(settled) => self.launch_settled(context, settled),
             Command::MachinesObserved(sightings) => self.machines_observed(context, sightings),
             Command::Prices(prices) => self.prices(context, prices),
+            Command::Health(doubts) => self.record_health(context, doubts),
             Command::NeverJoined(machines) => self.never_joined(context, machines),
             Command::SetPolicy { policy, check } => self.set_policy(context, policy, *check),
             Command::Freeze { why } => self.freeze(context, why.as_ref()),

@@ -21,7 +21,6 @@ mod pools;
 mod properties;
 mod ready;
 mod recover;
-mod replacing;
 mod script;
 mod scripts;
 mod shares;

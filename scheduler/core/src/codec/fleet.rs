@@ -46,6 +46,10 @@ pub fn describe_ahead(ahead: &AheadReason) -> String {
     match ahead {
         AheadReason::Schedule { name } => format!("the schedule {name:?}"),
         AheadReason::Canary => "a new generation of workers is tried with one machine".to_owned(),
+        AheadReason::Probe(part) => format!(
+            "a probe tests whether {} works again",
+            super::health::describe_part(part)
+        ),
         AheadReason::Visit => "a visit is open, and its photos will come soon".to_owned(),
         AheadReason::Week { quarter, rate } => {
             let days = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
@@ -268,6 +272,7 @@ pub fn describe_end(why: EndReason) -> &'static str {
         EndReason::Orphan => "no launch accounts for it",
         EndReason::Asked => "a person asked for it",
         EndReason::Outdated => "another generation of workers is in force",
+        EndReason::Unhealthy => "it does not read photos that other machines read",
         EndReason::Spare => "it is kept for a burst no longer",
     }
 }
@@ -373,6 +378,7 @@ pub fn describe_not_chosen(why: NotChosen) -> &'static str {
         NotChosen::Dearer => "dearer",
         NotChosen::AboveThreshold => "spot is above the threshold",
         NotChosen::Closed => "it had no machine, and is left alone for a while",
+        NotChosen::Avoided => "something there has failed; `rebound scale status` says what",
         NotChosen::Banned => "banned",
         NotChosen::NotAllowed => "the policy does not buy this market",
         NotChosen::PriceOld => "its price is too old",

@@ -72,7 +72,7 @@ pub struct StopSpare {
 /// The numbers that explain why machines are bought or started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sizing {
-    /// The spec of the photos that need the machines; 0 if `ahead` is set.
+    /// The spec of the photos that need the machines; 0 if `ahead` is set, except for a probe.
     pub spec: SpecId,
     /// The environment of the photos or of the open visit; 0 for other reasons.
     pub env: EnvId,
@@ -137,6 +137,8 @@ pub enum AheadReason {
     Visit,
     /// A new generation of workers must show that its machines join. From version [`ROLLS`](crate::version::ROLLS) on.
     Canary,
+    /// The machine tests a part of the cloud that is in doubt. From version [`HEALTH`](crate::version::HEALTH) on.
+    Probe(crate::state::Part),
 }
 
 /// One of the caps on machines and money.
@@ -209,6 +211,8 @@ pub enum NotChosen {
     /// The account's quota has no room for a machine of the pool. From version
     /// [`VCPU_QUOTAS`](crate::version::VCPU_QUOTAS) on.
     Quota,
+    /// The pool lies in a part of the cloud that is in doubt. From version [`HEALTH`](crate::version::HEALTH) on.
+    Avoided,
 }
 
 /// Photos will miss their deadlines, and nothing can be bought for them.

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cloud::{CallFailure, CloudCall};
+use crate::cloud::{CallFailure, CloudCall, CloudOutcome};
 use crate::limits::*;
 use crate::state::State;
 use crate::state::fleet::machines::{Machine, Spare};
 use crate::types::*;
 
 mod budget;
-mod families;
+
 mod quotas;
 
 use budget::RateLimiter;
@@ -73,8 +73,8 @@ pub(crate) struct CloudCalls {
     pub found: Time,
     /// Machines to terminate, with their regions. They still run, although the state has recorded their end.
     pub strays: BTreeMap<InstanceId, String>,
-    /// Instance families from which nothing is bought for now, because of a refused launch.
-    pub families: families::RefusedFamilies,
+    /// The cloud's last error for each kind of call and region, until such a call works.
+    errors: BTreeMap<(&'static str, String), String>,
     /// What refusals say about the account's quotas.
     pub quotas: quotas::LearntQuotas,
     /// Index of the first entry of this leader's term. For launches from earlier entries, an earlier leader may have
@@ -144,6 +144,28 @@ impl CloudCalls {
             next: term << CALLS_PER_TERM_BITS,
             ..CloudCalls::default()
         }
+    }
+
+    /// Keeps the words of a call's error.
+    pub fn record_words(&mut self, call: &CloudCall, outcome: &CloudOutcome) {
+        let (kind, region) = call.target();
+        let key = (kind, region.to_owned());
+        match outcome {
+            CloudOutcome::Refused { why } | CloudOutcome::Failed { why } => self
+                .errors
+                .insert(key, why.chars().take(DOUBT_WORDS_MAX).collect()),
+            CloudOutcome::Retry { after: 1.. } => self
+                .errors
+                .insert(key, "the cloud asks to call again later".into()),
+            _ => self.errors.remove(&key),
+        };
+    }
+
+    /// The error of the last call of this [kind](CloudCall::target) in a region; empty if it had none.
+    pub fn last_error(&self, kind: &'static str, region: &str) -> &str {
+        self.errors
+            .get(&(kind, region.to_owned()))
+            .map_or("", String::as_str)
     }
 
     pub fn limiter(&mut self, kind: StartKind, region: &str, elapsed: u64) -> &mut RateLimiter {

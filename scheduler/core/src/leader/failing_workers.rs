@@ -12,15 +12,22 @@
 //! A failure counts against the worker when the photo succeeds on another one. A photo with a single attempt is not
 //! tried again: its failure counts if other photos of its spec succeed elsewhere.
 //!
+//! These rules need a second worker. `health/readers.rs` sees to it that one is bought, and ends sick machines.
+//!
 //! The code calls such a pause a brake. It affects one spec on one worker, and is unrelated to the brake that stops all
 //! launches.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use super::health::Trust;
 use crate::event::{Cause, Event, Fact};
 use crate::limits::{BRAKE_AFTER, BRAKE_MAX, BRAKE_MIN, FAILED_PHOTOS_MAX};
+use crate::state::State;
 use crate::types::{JobId, SpecId, WorkerId};
+
+/// A scaling round looks at the first failed photos of at most this many jobs, and at this many of each.
+const SAMPLED: (usize, usize) = (1_000, 16);
 
 /// Failures in a row of photos of one spec on one worker.
 #[derive(Clone, Copy, Debug)]
@@ -65,10 +72,11 @@ impl WorkerFailures {
             .is_some_and(|streak| streak.count >= BRAKE_AFTER)
     }
 
-    /// True if the worker's backoff for some failing spec has reached [`BRAKE_MAX`]: the worker is unlikely to recover
-    /// by itself.
-    pub fn is_hopeless(&self) -> bool {
-        self.0.values().any(|streak| streak.pause >= BRAKE_MAX)
+    /// The failures in a row with this spec, and how many of them are blamed on the worker.
+    pub fn streak(&self, spec: SpecId) -> (u32, u32) {
+        self.0
+            .get(&spec)
+            .map_or((0, 0), |streak| (streak.count, streak.proved))
     }
 
     /// Among the specs for which the worker was paused, returns the one with the most failures in a row, and the number
@@ -81,32 +89,75 @@ impl WorkerFailures {
     }
 }
 
-/// Photos that failed and have not ended, with the workers on which they failed. A new leader starts with an empty map:
-/// at worst a photo goes once more to a worker on which it failed.
+/// Photos that failed and have not ended, with the workers on which they failed.
 #[derive(Clone, Debug, Default)]
-pub struct FailedPhotos(BTreeMap<(JobId, u64), Vec<WorkerId>>);
+pub struct FailedPhotos {
+    photos: BTreeMap<(JobId, u64), Vec<WorkerId>>,
+    /// Who may try them again, for each spec for which another machine can be bought.
+    pub(crate) trust: BTreeMap<SpecId, Trust>,
+}
 
 impl FailedPhotos {
+    /// For a new leader. The state does not say where a photo has failed, so take the worker with the most failures.
+    pub(crate) fn of(state: &State) -> FailedPhotos {
+        let workers = state.workers.iter_live().filter(|(_, worker)| worker.failed > 0);
+        let on = workers
+            .max_by_key(|(_, worker)| worker.failed)
+            .map_or(WorkerId::default(), |(id, _)| id);
+        let waiting = state
+            .retries
+            .table
+            .iter()
+            .filter(|(_, retry)| retry.attempts > 0 && retry.waiting.is_some());
+        let photos = waiting
+            .take(FAILED_PHOTOS_MAX)
+            .map(|((_, job, task), _)| ((*job, *task), vec![on]));
+        FailedPhotos {
+            photos: photos.collect(),
+            trust: BTreeMap::new(),
+        }
+    }
+
+    /// The first failed photos of each job, by spec.
+    pub(crate) fn samples(&self, state: &State) -> BTreeMap<SpecId, Vec<(JobId, u64)>> {
+        let mut all: BTreeMap<SpecId, Vec<_>> = BTreeMap::new();
+        let after = |job: &JobId| {
+            self.photos
+                .range((*job, u64::MAX)..)
+                .next()
+                .map(|((job, _), _)| *job)
+        };
+        for id in std::iter::successors(after(&JobId(0)), after).take(SAMPLED.0) {
+            if let Some((_, job)) = state.jobs.get(id) {
+                let photos = self.photos.range((id, 0)..(id, u64::MAX)).take(SAMPLED.1);
+                all.entry(job.spec)
+                    .or_default()
+                    .extend(photos.map(|(photo, _)| *photo));
+            }
+        }
+        all
+    }
+
     /// The workers on which a photo has failed.
     pub fn on(&self, job: JobId, task: u64) -> &[WorkerId] {
-        self.0.get(&(job, task)).map_or(&[], Vec::as_slice)
+        self.photos.get(&(job, task)).map_or(&[], Vec::as_slice)
     }
 
     /// True if there are no such photos.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.photos.is_empty()
     }
 
     /// The workers on which each of these tasks failed; tasks that never failed are left out.
-    fn of_tasks(&self, job: JobId, first: u64, count: u64) -> impl Iterator<Item = &[WorkerId]> {
+    pub(crate) fn of_tasks(&self, job: JobId, first: u64, count: u64) -> impl Iterator<Item = &[WorkerId]> {
         let last = first.saturating_add(count.saturating_sub(1));
-        let some = self.0.range((job, first)..=(job, last));
+        let some = self.photos.range((job, first)..=(job, last));
         some.map(|(_, on)| on.as_slice())
     }
 
     /// The last of these tasks that failed on some worker and has not ended.
     pub fn last_of(&self, job: JobId, tasks: RangeInclusive<u64>) -> Option<u64> {
-        let mut some = self.0.range((job, *tasks.start())..=(job, *tasks.end()));
+        let mut some = self.photos.range((job, *tasks.start())..=(job, *tasks.end()));
         some.next_back().map(|((_, task), _)| *task)
     }
 
@@ -116,8 +167,8 @@ impl FailedPhotos {
         match &event.fact {
             Fact::Requeued {
                 worker, task, cause, ..
-            } if may_be_worker_fault(*cause) && self.0.len() < FAILED_PHOTOS_MAX => {
-                let on = self.0.entry((job, *task)).or_default();
+            } if may_be_worker_fault(*cause) && self.photos.len() < FAILED_PHOTOS_MAX => {
+                let on = self.photos.entry((job, *task)).or_default();
                 if !on.contains(worker) {
                     on.push(*worker);
                 }
@@ -132,7 +183,7 @@ impl FailedPhotos {
     fn forget(&mut self, job: JobId, first: u64, count: u64) {
         let last = first.saturating_add(count.saturating_sub(1));
         while let Some(task) = self.last_of(job, first..=last) {
-            self.0.remove(&(job, task));
+            self.photos.remove(&(job, task));
         }
     }
 }
@@ -255,12 +306,6 @@ impl FailingWorkers {
         self.workers.get(&worker)
     }
 
-    /// Workers whose backoff for some failing spec has reached its maximum.
-    pub fn hopeless(&self) -> impl Iterator<Item = WorkerId> + '_ {
-        let hopeless = self.workers.iter().filter(|(_, trouble)| trouble.is_hopeless());
-        hopeless.map(|(worker, _)| *worker)
-    }
-
     /// Forgets workers and specs that are gone.
     pub fn retain(&mut self, is_live: impl Fn(WorkerId) -> bool, is_known: impl Fn(SpecId) -> bool) {
         self.workers.retain(|worker, _| is_live(*worker));
@@ -277,7 +322,7 @@ impl FailingWorkers {
 
 /// True for causes of failure that may be the worker's fault. Other causes are never blamed on the worker: a damaged
 /// photo fails everywhere, and some failures come from the cluster's own decisions.
-fn may_be_worker_fault(cause: Cause) -> bool {
+pub(crate) fn may_be_worker_fault(cause: Cause) -> bool {
     match cause {
         Cause::Fetch | Cause::Crashed | Cause::Timeout | Cause::Recogniser | Cause::Released => true,
         Cause::Input
@@ -379,7 +424,7 @@ mod tests {
             history.ends(GOOD, task, None);
             pause = (pause * 2).min(BRAKE_MAX);
         }
-        assert!(history.brakes.hopeless().eq([BAD]));
+        assert_eq!(pause, BRAKE_MAX);
         history.ends(BAD, 9_999, None);
         assert!(history.brakes.of(BAD).is_none());
     }

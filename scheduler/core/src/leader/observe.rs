@@ -30,6 +30,8 @@ pub struct WorkerInfo<'a> {
     pub failures: Option<&'a WorkerFailures>,
     /// True if the worker's machine has a raised risk of being taken back.
     pub at_risk: bool,
+    /// True if the worker gets no more photos, because its machine is sick.
+    pub is_condemned: bool,
     /// µs since the leader's server started.
     pub elapsed: u64,
 }
@@ -58,8 +60,10 @@ impl WorkerInfo<'_> {
 
     /// True while the worker gets no photos of a spec because they fail there and succeed elsewhere.
     fn is_paused(&self, spec: SpecId) -> bool {
-        self.failures
-            .is_some_and(|trouble| trouble.is_paused(spec, self.elapsed))
+        self.is_condemned
+            || self
+                .failures
+                .is_some_and(|trouble| trouble.is_paused(spec, self.elapsed))
     }
 
     /// True if the worker was paused for a spec and has completed no photo of it since.
@@ -81,25 +85,28 @@ struct RetryTargets<'a> {
 
 impl RetryTargets<'_> {
     /// The workers that must not get a photo: those on which it failed, and those on which several photos of its spec
-    /// failed in a row. The latter may get it if there is no other worker. Empty if the photo has not failed, or if no
-    /// other worker can run it.
-    fn not_on(&self, job: JobId, task: u64, spec: SpecId) -> Vec<WorkerId> {
+    /// failed in a row. The latter may get it if there is no other worker. But while the cluster can buy another machine,
+    /// the photo rather waits for that.
+    fn not_on(&self, state: &State, job: JobId, task: u64, spec: SpecId) -> Vec<WorkerId> {
         let on = self.failed.on(job, task);
         if on.is_empty() {
             return Vec::new();
         }
         let able = self.able.get(&spec).map_or(&[][..], Vec::as_slice);
+        let trust = self.failed.trust.get(&spec);
+        let (able, mut barred): (Vec<WorkerId>, Vec<WorkerId>) = able
+            .iter()
+            .partition(|worker| trust.is_none_or(|trust| trust.allows(state, **worker, (job, task), on)));
         let is_left = |not_on: &[WorkerId]| able.iter().any(|worker| !not_on.contains(worker));
         let failing = self.failing.get(&spec).map_or(&[][..], Vec::as_slice);
         let others = failing.iter().filter(|worker| !on.contains(worker));
         let all: Vec<WorkerId> = on.iter().chain(others).copied().collect();
         if is_left(&all) {
-            all
+            barred.extend(all);
         } else if is_left(on) {
-            on.to_vec()
-        } else {
-            Vec::new()
+            barred.extend(on);
         }
+        barred
     }
 }
 
@@ -428,7 +435,7 @@ fn pieces(
         let behind = job.behind.iter().filter(|_| late).copied();
         let fresh = job.fresh.max(tasks.start)..job.tasks.min(tasks.end);
         for task in state.retries.due(id, tasks) {
-            match push(task, 1, targets.not_on(id, task, spec)) {
+            match push(task, 1, targets.not_on(state, id, task, spec)) {
                 (false, _) => return room,
                 (true, false) => break,
                 (true, true) => {}

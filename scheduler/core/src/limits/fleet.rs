@@ -170,3 +170,9 @@ pub const ROLL_STEPS_MAX: usize = 128;
 pub const LOAD_HOURS_KEPT: usize = 7 * 24;
 /// How the name of a worker on a server's machine begins. The service checks its certificate, as no launch vouches for it.
 pub const SERVER_WORKER: &str = "server-";
+/// Maximum number of parts of the cloud that are in doubt. The oldest single pools are forgotten first.
+pub const DOUBTS_MAX: usize = 128;
+/// A doubt is forgotten after this many µs without a failure. That is longer than a weekend.
+pub const DOUBT_KEPT_FOR: u64 = 3 * 24 * 3_600 * SECOND;
+/// How many characters of the cloud's error a doubt keeps.
+pub const DOUBT_WORDS_MAX: usize = 300;

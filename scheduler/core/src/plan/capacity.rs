@@ -2,8 +2,8 @@
 //! sooner if that is worth its cost. Pools with the lowest cost per thousand photos come first. Purchases stay within
 //! the caps.
 //!
-//! Start with [`capacity()`]. The main steps are in submodules: `size` finds how much work is missing, `pick` chooses
-//! where to buy, `spread` computes how many machines, and `keep` releases machines.
+//! Start with [`capacity()`]. The main steps are in submodules: `shortfall` finds how much work is missing, `pick` chooses
+//! where to buy, `spread` computes how many machines, and `release` releases machines.
 
 use crate::command::{
     AheadReason, Buy, Capped, NotChosen, PriceFlip, Release, ReleaseGrounds, Scale, Shortage, ShortageCause,
@@ -21,7 +21,9 @@ mod headroom;
 mod min_size;
 mod offers;
 mod overpriced;
+mod patience;
 mod pick;
+mod probe;
 mod quota_use;
 mod release;
 mod replace;
@@ -60,6 +62,7 @@ pub fn pool_blocker(
         fleet.quota_of(pool),
     )
     .err()
+    .or((fleet.control.doubts.suspicion(pool) > 0).then_some(NotChosen::Avoided))
 }
 
 /// Decides which machines to buy, start, stop or end. A pure function, whose number of steps is bounded by the fleet's
@@ -98,8 +101,8 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         scale.start = start;
         scale.buy = match started {
             // Stopped machines start first. Purchases cover only the work that is missing after that.
-            Some((after, shortfalls)) => pick::pick(now, &after, &shortfalls, &floors),
-            None => pick::pick(now, fleet, bought_for, &floors),
+            Some((after, shortfalls)) => patience::pick(now, &after, &shortfalls, &floors),
+            None => patience::pick(now, fleet, bought_for, &floors),
         };
         if scale.buy.is_empty() {
             scale.buy = canary::buys(now, fleet);
@@ -109,6 +112,9 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         }
         if shortfalls.is_empty() && scale.buy.is_empty() {
             scale.buy = resize::buys(now, fleet, &floors);
+        }
+        if scale.buy.is_empty() {
+            scale.buy.extend(probe::buy(now, fleet, &floors));
         }
         for Buy { wanted, reason } in &mut scale.buy {
             if fleet.is_before_11 {
@@ -120,10 +126,14 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         }
         scale.stop = spares::stops(now, fleet, mix.as_ref(), &shortfalls, &floors);
     }
+    let late = shortfall::late(now, fleet);
+    let paced = (!late.is_empty())
+        .then(|| patience::for_buying(now, fleet))
+        .flatten();
     scale.shortage = shortage::change(
         now,
-        fleet,
-        &shortfall::late(now, fleet),
+        paced.as_ref().unwrap_or(fleet),
+        &late,
         scale.buy.is_empty() && scale.start.is_empty(),
     );
     scale.release.extend(release::over_caps(now, fleet));
@@ -133,6 +143,9 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
     // steps below run only if those above stop and release none, and at most one of them releases machines.
     if scale.stop.is_empty() && scale.release.is_empty() {
         scale.release = release::releases(now, fleet, &shortfalls, &floors);
+        if scale.release.is_empty() {
+            scale.release = patience::releases(now, fleet, &floors);
+        }
         if scale.release.is_empty() && shortfalls.is_empty() {
             scale.release = replace::replaced(now, fleet, &floors);
         }

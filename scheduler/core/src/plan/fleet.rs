@@ -66,6 +66,9 @@ pub struct Fleet {
     /// True if the cluster's version is too old for a decision to name a quota or a private machine.
     #[serde(default, with = "Added::<11, 3>")]
     pub is_before_11: bool,
+    /// For environments with work and a rule: their limit for a day, in millionths of USD; 0 if they have none.
+    #[serde(default, with = "Added::<15, 2>")]
+    pub day_caps: BTreeMap<EnvId, u64>,
 }
 
 /// An environment expects photos for a recogniser, because reps have opened visits. Their number does not matter: one
@@ -219,7 +222,7 @@ pub struct Unit {
     /// Since when the worker has been idle; `None` if it holds photos or has not joined.
     pub idle: Option<Time>,
     /// True if the policy must not count on the machine: it will end or be taken back, its worker drains, or its agent
-    /// is gone.
+    /// is gone. Overdue machines and probes have not joined, and do not count either.
     pub leaves: bool,
     /// Why the policy should terminate the machine at once; set only if the machine will do no more work.
     pub over: Option<EndReason>,

@@ -49,7 +49,10 @@ impl Query for GetFleet {
         let fleet = fleet.map(as_if_proven);
         let capped = fleet.as_ref().filter(|_| has_met_a_cap(cx));
         Ok(FleetView {
-            control: state.control.get(),
+            control: Control {
+                doubts: cx.doubts(),
+                ..state.control.get()
+            },
             committed: state.committed(),
             spent: state.spent(now),
             machines: state.machines.live().map(shown).collect(),
@@ -97,6 +100,16 @@ pub struct FleetView {
     pub quotas: QuotaUse,
     /// The environments that sleep, by name.
     pub asleep: Vec<(String, Sleep)>,
+}
+
+impl Context<'_> {
+    /// The parts of the cloud that are in doubt. The leader knows them first.
+    pub(super) fn doubts(&self) -> crate::state::Doubts {
+        self.leader.map_or_else(
+            || self.state.control.get().doubts,
+            |leader| leader.health.doubts.clone(),
+        )
+    }
 }
 
 /// What hindered a launch.

@@ -62,6 +62,8 @@ pub struct GenerationsView {
     pub proven: u32,
     /// How many machines of the generation in force did not join, in a row.
     pub never_joined: u32,
+    /// Why the generation in force must be given up, if it must.
+    pub flaw: Option<String>,
     /// True if the policy acts, and neither a freeze nor a brake stops it.
     pub may_buy: bool,
     /// How many machines exist.
@@ -81,6 +83,7 @@ impl GenerationsView {
             template: (control.since > 0).then_some(control.policy.template),
             proven: control.proven,
             never_joined: control.never_joined,
+            flaw: super::generation_flaws::flaw(state),
             may_buy: state.control.may_buy(),
             ..GenerationsView::default()
         };

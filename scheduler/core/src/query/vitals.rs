@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{Context, Overview, Query};
-use crate::leader::Leader;
+use crate::leader::{Leader, Trouble};
 use crate::reply::CommandError;
 use crate::state::past::Lookup;
 use crate::state::visits::REPORT;
-use crate::state::{LimitUse, Purpose, State, Subject};
+use crate::state::{Doubts, LimitUse, Purpose, State, Subject};
 use crate::types::{EnvId, JobId, ReplicaId, Time, WorkerId};
 
 /// How many of an environment's undelivered reports are searched for the oldest one.
@@ -36,6 +36,10 @@ pub struct Vitals {
     pub is_short: bool,
     /// How much of each limit is used.
     pub limits: Vec<LimitUse>,
+    /// What keeps failing. Only the leader knows.
+    pub troubles: Vec<Trouble>,
+    /// The parts of the cloud that are avoided.
+    pub doubts: Doubts,
 }
 
 /// The reports of one environment that wait to be sent.
@@ -82,6 +86,11 @@ impl Vitals {
             is_braked: control.is_some_and(|control| control.brake.is_some()),
             is_short: control.is_some_and(|control| control.shortage.is_some()),
             limits: state.limit_use(),
+            troubles: cx
+                .leader
+                .map(|leader| leader.troubles(state, now))
+                .unwrap_or_default(),
+            doubts: cx.doubts(),
         }
     }
 }

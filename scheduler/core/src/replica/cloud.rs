@@ -10,6 +10,7 @@ use super::{Output, Replica};
 use crate::cloud::{CallFailure, CloudCall, CloudOutcome, Labels, token};
 use crate::command::Command;
 use crate::leader::calls::{CloudCalls, IssuedCall, RetryState, StartKind};
+use crate::leader::health::Round;
 use crate::limits::*;
 use crate::policy::Mode;
 use crate::state::State;
@@ -78,7 +79,11 @@ impl Replica {
                 unknown: id.0 / LAUNCHES_PER_PLAN_MAX <= calls.since,
                 ..RetryState::default()
             });
-            if !known || !one.is_due(elapsed) || now > launch.not_after {
+            if now > launch.not_after {
+                // It only waits for a list now, which may take as long as the region is down.
+                one.not_before = u64::MAX;
+            }
+            if !known || !one.is_due(elapsed) {
                 continue;
             }
             let budget = calls.limiter(StartKind::New, &launch.wanted.region, elapsed);
@@ -141,6 +146,7 @@ impl Replica {
         let Some(IssuedCall { call, begun }) = leader.calls.in_flight.remove(&id) else {
             return;
         };
+        leader.calls.record_words(&call, &outcome);
         let budgeted = match &call {
             CloudCall::Launch { wanted, .. } => Some((StartKind::New, &wanted.region)),
             CloudCall::Start { region, .. } => Some((StartKind::Again, region)),
@@ -210,6 +216,7 @@ impl Replica {
                 return;
             }
             CloudOutcome::Unknown
+            | CloudOutcome::Failed { .. }
             | CloudOutcome::Listed(_)
             | CloudOutcome::PartlyListed(_)
             | CloudOutcome::Terminating
@@ -219,26 +226,26 @@ impl Replica {
                 return one.schedule_retry(elapsed, 0);
             }
         };
-        if let Some(wanted) = wanted {
-            let now = leader.clock.peek(self.now);
-            let policy = &self.state.control.get().policy;
-            leader
-                .calls
-                .families
-                .record(now, policy, wanted, &started, &lacked);
-            leader
-                .calls
-                .quotas
-                .record(now, &self.state, wanted, &started, &lacked);
-        }
-        // The call stays marked as under way until the entry proposed here, which records the result of the launch, is
-        // applied. Otherwise the call would be repeated.
-        self.duty(Command::LaunchSettled(Box::new(Settled {
+        let settled = Settled {
             launch,
             outcome,
             started,
             lacked,
-        })));
+        };
+        if let Some(launch) = self.state.launches.get(launch) {
+            let (state, now) = (&self.state, leader.clock.peek(self.now));
+            let policy = &state.control.get().policy;
+            leader
+                .health
+                .record_answer(Round { state, policy, now }, launch, &settled);
+            leader
+                .calls
+                .quotas
+                .record(now, state, &launch.wanted, &settled.started, &settled.lacked);
+        }
+        // The call stays marked as under way until the entry proposed here, which records the result of the launch, is
+        // applied. Otherwise the call would be repeated.
+        self.duty(Command::LaunchSettled(Box::new(settled)));
     }
 }
 

@@ -3,6 +3,7 @@
 use super::Replica;
 use super::cloud::only_observes;
 use crate::command::Command;
+use crate::leader::health::Round;
 use crate::leader::{fleet, may_assign_to, sleep};
 use crate::limits::*;
 use crate::plan::capacity::mix;
@@ -47,11 +48,7 @@ impl Replica {
             |worker| live.live(worker).is_some(),
             |spec| specs.get(spec).is_some(),
         );
-        leader.replacing = leader.replacing.filter(|worker| live.live(*worker).is_some());
-        if let Some(worker) = leader.to_replace(&self.state) {
-            leader.replacing = Some(worker);
-            commands.push(Command::WorkerDrain { worker });
-        }
+
         // Request a plan if a worker's pause after failed photos has just ended. Check the last two ticks, so that the
         // end of a pause may be seen twice but is never missed.
         leader.plan_wanted |= leader
@@ -138,6 +135,7 @@ impl Replica {
         }
         leader.fleet_ticked = elapsed;
         leader.round_wanted = true;
+        leader.outcomes.tick(state, leader.clock.peek(self.now));
         let Some(control) = state.control.stored() else {
             return;
         };
@@ -174,6 +172,10 @@ impl Replica {
             let watches = control.policy.foresight != Foresight::Off;
             watches && (!took.is_empty() || state.profile.knows(*quarter))
         });
+        let policy = &control.policy;
+        if let Some(command) = leader.health.command(Round { state, policy, now }) {
+            self.duty(command);
+        }
         self.measure_duty();
         if let Some((begun, quarter, took)) = quarter {
             self.duty(Command::QuarterOver { begun, quarter, took });

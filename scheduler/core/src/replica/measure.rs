@@ -56,6 +56,12 @@ impl Replica {
                 let (Some(record), Some(us)) = (state.specs.get(*spec), pace.service(*spec)) else {
                     continue;
                 };
+                // A sick machine says nothing about its type.
+                if leader.failing_workers.of(id).is_some()
+                    || leader.health.readers.is_slow(*spec, us.saturating_mul(rate))
+                {
+                    continue;
+                }
                 let us = us.saturating_mul(rate).div_ceil(slots).max(1);
                 let key = (record.name().to_owned(), machine.pool.instance_type.clone());
                 let recorded = state.measures.get(&key.0, &key.1).map(|one| one.us_per_photo);

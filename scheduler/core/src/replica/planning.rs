@@ -4,6 +4,7 @@
 use super::{Origin, Output, Replica};
 use crate::command::{Command, Entry, Plan, Scale};
 use crate::leader::dry_run::as_if_proven;
+use crate::leader::health::Round;
 use crate::leader::{ObserveFor, observe};
 use crate::plan::observation::{Demand, Observation};
 use crate::policy::Mode;
@@ -68,7 +69,7 @@ impl Replica {
     /// only recorded for people.
     pub(super) fn on_planned(&mut self, plan: Plan) {
         let mut plan = plan;
-        let scale = std::mem::take(&mut plan.scale);
+        let mut scale = std::mem::take(&mut plan.scale);
         let control = self.state.control.stored();
         let of = control
             .and_then(|one| one.shadow.as_ref())
@@ -82,7 +83,11 @@ impl Replica {
         let scale = match control {
             // If the plan did not observe machines, its empty `scale` is not a decision, so ignore it.
             Some(control) if scale.has_round_changes() => match control.policy.mode {
-                Mode::Act => scale,
+                Mode::Act => {
+                    let (state, policy, now) = (&self.state, &control.policy, leader.clock.peek(self.now));
+                    leader.health.adopt(Round { state, policy, now }, &mut scale);
+                    scale
+                }
                 Mode::Observe => leader.dry_run.record(control, leader.clock.peek(self.now), scale),
                 Mode::Off => Scale::default(),
             },

@@ -349,6 +349,8 @@ impl Replica {
                 leader
                     .failing_workers
                     .record(event, self.elapsed, &leader.failed, spec_of);
+                leader.health.record_attempt(&self.state, event, &leader.failed);
+                leader.outcomes.record(&self.state, event);
                 leader.failed.record(event);
                 leader.record_arrival(event, &self.state);
                 leader.record_done(event, &self.state);
@@ -393,6 +395,8 @@ impl Replica {
         let (elapsed, now, clock) = (self.elapsed, self.now, self.clock());
         if let Some(leader) = &mut self.leader {
             leader.ready = true;
+            leader.health = crate::leader::health::Health::of(&self.state);
+            leader.failed = crate::leader::FailedPhotos::of(&self.state);
             leader.ready_at = elapsed;
             leader.calls.since = self.state.applied();
             leader.calls.found = self.state.now();

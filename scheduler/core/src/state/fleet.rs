@@ -5,6 +5,7 @@ pub(crate) mod buying;
 pub(crate) mod control;
 pub(crate) mod cost_brakes;
 pub(crate) mod decisions;
+pub(crate) mod doubts;
 pub mod generations;
 pub(crate) mod launches;
 pub(crate) mod ledger;

@@ -124,8 +124,18 @@ pub fn images(view: &GenerationsView, regions: &[Region], newest: Sources) -> Op
     add(view, GenerationKind::Image, newest, &why)
 }
 
-/// Ends a trial, if its outcome is known.
+/// Ends a trial, if its outcome is known. Also gives up an accepted generation that fails before it has read a photo.
 pub fn judge(view: &GenerationsView) -> Option<RollCommand> {
+    if let (Some(flaw), Some(number)) = (&view.flaw, view.template) {
+        let change = match view.on_trial() {
+            Some(_) => GenerationCommand::GiveUp(number),
+            None => GenerationCommand::Revoke(number),
+        };
+        return Some(command(
+            change,
+            format!("generation {number} is given up: {flaw}"),
+        ));
+    }
     let number = view.on_trial()?.number;
     let (change, why) = if view.template != Some(number) {
         (

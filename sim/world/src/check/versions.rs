@@ -16,6 +16,7 @@ fn names_quota(scale: &Scale) -> bool {
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
     match command {
+        Command::Health(_) => 15,
         Command::Scale(scale) if names_quota(scale) => 11,
         Command::SetPolicy { policy, .. } if policy.has_minutes() => 6,
         Command::Shadow { policy: Some(policy) } if policy.has_minutes() => 6,

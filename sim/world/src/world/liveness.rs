@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
+use rebound_core::codec::health::describe_part;
 use rebound_core::command::{Command, Deadline, Open, Spec};
 use rebound_core::event::{Event, Fact};
 use rebound_core::query::GenerationsView;
@@ -141,6 +142,7 @@ impl World {
                 for request in self.due_requests() {
                     self.operator_request(request);
                 }
+                self.trace_doubts();
                 self.check_liveness();
                 self.schedule_after(WATCH_EVERY, SimEvent::Liveness(Step::Watch));
             }
@@ -164,6 +166,17 @@ impl World {
             }
             Step::Boots(machine) => self.boot(&machine),
         }
+    }
+
+    fn trace_doubts(&mut self) {
+        let Some(state) = self.newest_state().filter(|_| self.trace.is_on()) else {
+            return;
+        };
+        let doubts = state.control.get().doubts.0.into_iter();
+        let doubts: Vec<String> = doubts
+            .map(|(part, doubt)| format!("{} {:?} × {}", describe_part(&part), doubt.fault, doubt.tries))
+            .collect();
+        self.trace.line(self.now, "-", "doubts", &doubts.join(", "));
     }
 
     /// The first policy, photos that have not been accepted yet, and what the leader's server does about generations.

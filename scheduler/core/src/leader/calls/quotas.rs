@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use super::families::Closure;
 use crate::plan::quota::{QuotaId, VcpuQuota};
+use crate::policy::BuyingPolicy;
 use crate::state::State;
 use crate::state::fleet::buying::Started;
 use crate::state::fleet::launches::{ClosureReason, LaunchSpec};
@@ -102,4 +102,23 @@ fn running(state: &State, id: &QuotaId) -> u32 {
         .live()
         .filter(|(_, one)| !one.is_stopped() && id.covers(&one.pool));
     counted.fold(0, |sum, (_, one)| sum.saturating_add(one.vcpus))
+}
+
+/// How long a refusal counts.
+#[derive(Clone, Copy, Debug, Default)]
+struct Closure {
+    until: Time,
+    /// Number of closures in a row. Each is twice as long as the one before, up to the policy's `probe_max`.
+    times: u32,
+}
+
+impl Closure {
+    /// Begins the next closure, unless this one still lasts.
+    fn renew(&mut self, now: Time, policy: &BuyingPolicy) {
+        if now >= self.until {
+            let doubled = policy.probe_first.saturating_mul(1 << self.times.min(20));
+            self.until = Time(now.0.saturating_add(doubled.min(policy.probe_max)));
+            self.times += 1;
+        }
+    }
 }

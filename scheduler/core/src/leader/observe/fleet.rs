@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::leader::health::{Health, TRIES_MAX};
 use crate::leader::pace::Pace;
 use crate::limits::{BILLED_MIN, EXPECTED_MAX, PROFILE_MARGIN};
 use crate::plan::fleet::*;
@@ -19,10 +20,6 @@ use crate::types::{EnvId, InstanceId, MicroUsd, Pool, SpecId, Time, WorkerId};
 
 /// Assumed time in µs for one photo in one slot of a machine that was never measured: one second.
 const UNMEASURED: u64 = crate::types::SECOND;
-/// A machine is overdue once it has taken twice its pool's time to join, and at least this many µs more.
-const OVERDUE_LEAST: u64 = MINUTE;
-/// Others are bought in place of overdue machines if these are a single one, or one in this many.
-const OVERDUE_ONE_IN: usize = 10;
 
 /// Builds the buying policy's view of the machines and of the unfinished photos. Returns `None` if the policy is off.
 /// The argument `done` becomes [`Fleet::done`].
@@ -30,6 +27,19 @@ pub fn fleet<'a>(
     state: &State,
     now: Time,
     market: &Arc<MarketView>,
+    clock_rate: u64,
+    done: Vec<MinuteCounts>,
+    pace: impl Fn(WorkerId) -> Option<&'a Pace>,
+) -> Option<Fleet> {
+    with_health(state, now, market, &Health::default(), clock_rate, done, pace)
+}
+
+/// Like [`fleet`]. No photo counts on the machines and launches that have failed.
+pub(crate) fn with_health<'a>(
+    state: &State,
+    now: Time,
+    market: &Arc<MarketView>,
+    health: &Health,
     clock_rate: u64,
     done: Vec<MinuteCounts>,
     pace: impl Fn(WorkerId) -> Option<&'a Pace>,
@@ -46,7 +56,8 @@ pub fn fleet<'a>(
     expected.extend(state.wants_canary().then(Expected::canary));
     let mut units = workers(state, now, market, &needs, clock_rate, pace);
     units.extend(machines(state, now, market, &needs, &control));
-    units.extend(coming(state, now, market, &needs, &control));
+    units.iter_mut().for_each(|unit| health.discount(state, unit));
+    units.extend(coming(state, now, market, &needs, &control, health));
     Some(Fleet {
         market: market.clone(),
         stopped: stopped_spares(state),
@@ -69,6 +80,10 @@ pub fn fleet<'a>(
             fell_short: fell_short(state, now),
         },
         quotas: Vec::new(),
+        day_caps: needs
+            .iter()
+            .filter_map(|need| Some((need.env, state.rule(need.env)?.day)))
+            .collect(),
         is_before_11: state.meta().version < crate::version::VCPU_QUOTAS,
         control,
         needs,
@@ -184,19 +199,45 @@ fn asked(state: &State, needs: &[Need]) -> BTreeMap<SpecId, MicroUsd> {
     needs.iter().filter_map(minute).collect()
 }
 
-/// Specs that the current machine image cannot run: a machine was recently bought for them, and its agent joined
-/// without the recogniser or the resources. Another machine would not help, unless the market has learnt that this
-/// one's type is too small.
-fn unfit(state: &State, market: &MarketView) -> BTreeSet<SpecId> {
-    let unfit = state.recent_joins().filter_map(|(machine, id, join)| {
-        let spec = state.specs.get(id).filter(|spec| !join.could_run(spec))?;
-        let is_too_small = market
+/// Specs that the current machine image cannot run, so that another machine would not help. Either a machine that was
+/// bought for one joined without the resources, although the market takes its type for large enough. Or [`TRIES_MAX`]
+/// purchases in a row joined without the recogniser, and no recent machine had it.
+pub(crate) fn unfit(state: &State, market: &MarketView) -> BTreeSet<SpecId> {
+    let mut unfit = BTreeSet::new();
+    let mut lacking: BTreeMap<SpecId, BTreeSet<(Time, Time)>> = BTreeMap::new();
+    for (machine, id, join) in state.recent_joins() {
+        let Some(spec) = state.specs.get(id).filter(|spec| !join.could_run(spec)) else {
+            continue;
+        };
+        if !join.has_recogniser(spec) {
+            lacking
+                .entry(id)
+                .or_default()
+                .extend(machine.joined.map(|(_, at)| (at, machine.wanted)));
+        } else if market
             .pools
             .get(&machine.pool)
-            .is_none_or(|quote| !quote.holds(&spec.resources));
-        (!join.has_recogniser(spec) || !is_too_small).then_some(id)
-    });
-    unfit.collect()
+            .is_some_and(|quote| quote.holds(&spec.resources))
+        {
+            unfit.insert(id);
+        }
+    }
+    for (id, machines) in lacking {
+        // A machine is a new try if it was asked for after the last try had joined.
+        let count = |(tries, last), (joined, asked)| {
+            if asked >= last {
+                (tries + 1, joined)
+            } else {
+                (tries, last)
+            }
+        };
+        let (tries, _) = machines.into_iter().fold((0, Time(0)), count);
+        let is_offered = |spec| state.recent_joins().any(|(.., join)| join.has_recogniser(spec));
+        if tries >= TRIES_MAX && !state.specs.get(id).is_some_and(is_offered) {
+            unfit.insert(id);
+        }
+    }
+    unfit
 }
 
 fn needs(state: &State, market: &MarketView) -> Vec<Need> {
@@ -310,23 +351,10 @@ fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], contr
         let session = machine.joined.map(|(worker, _)| worker);
         session.is_none_or(|worker| state.workers.live(worker).is_none())
     });
-    let waits: Vec<_> = waits.collect();
-    let is_overdue = |machine: &Machine| {
-        let ready = machine_ready_at(&state.pools, control, machine).0;
-        let takes = ready.saturating_sub(machine.restarted.unwrap_or(machine.wanted).0);
-        machine.joined.is_none() && now.0.saturating_sub(ready) > takes.max(OVERDUE_LEAST)
-    };
-    // If many are overdue, the image or the cloud is at fault, and more machines would only cost more.
-    let overdue = waits.iter().filter(|(_, one)| is_overdue(one)).count();
-    let are_few = overdue <= (state.machines.live_count() / OVERDUE_ONE_IN).max(1);
+
     let unit = |(id, machine): (&InstanceId, &Machine)| {
         let ready = machine_ready_at(&state.pools, control, machine).max(now);
-        // No photo counts on an overdue machine, so another is bought. It may still join.
-        let needs = if overdue > 0 && are_few && is_overdue(machine) {
-            &[]
-        } else {
-            needs
-        };
+
         Unit {
             machine: Some(id.clone()),
             // The agent joined and is gone. It may join again by itself, but the policy must not count on this machine.
@@ -336,7 +364,7 @@ fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], contr
             ..Unit::coming(market, needs, &machine.pool, ready, machine.price)
         }
     };
-    waits.into_iter().map(unit).collect()
+    waits.map(unit).collect()
 }
 
 fn stopped_spares(state: &State) -> Vec<StoppedSpare> {
@@ -372,14 +400,24 @@ fn over(state: &State, now: Time, control: &Control, machine: &Machine) -> Optio
 }
 
 /// Machines that open launches may still bring, assumed to be spread evenly over the pools that each launch names.
-fn coming(state: &State, now: Time, market: &MarketView, needs: &[Need], control: &Control) -> Vec<Unit> {
+fn coming(
+    state: &State,
+    now: Time,
+    market: &MarketView,
+    needs: &[Need],
+    control: &Control,
+    health: &Health,
+) -> Vec<Unit> {
     let mut units = Vec::new();
-    for (_, launch) in state.launches.live() {
+    for (id, launch) in state.launches.live() {
         let choices = launch.wanted.choices.iter().cycle();
         for choice in choices.take(launch.machines_expected() as usize) {
             let pool = launch.wanted.pool(choice);
             let ready = ready_at(&state.pools, control, &pool, launch.at).max(now);
-            units.push(Unit::coming(market, needs, &pool, ready, choice.price));
+            units.push(Unit {
+                leaves: !health.counts_on(id, launch),
+                ..Unit::coming(market, needs, &pool, ready, choice.price)
+            });
         }
     }
     units

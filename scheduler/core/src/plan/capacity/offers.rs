@@ -52,6 +52,8 @@ pub(super) struct Offer<'a> {
     /// The index of `escape` in the policy's ordered list of fallbacks; 0 if `escape` is `None`. Pools with a lower
     /// index are preferred.
     pub step: usize,
+    /// How much doubt lies on the pool: see [`Doubts::suspicion`](crate::state::Doubts::suspicion).
+    pub suspicion: u32,
 }
 
 impl Offer<'_> {
@@ -124,7 +126,7 @@ pub(super) fn ranked_offers<'a>(
 }
 
 /// Like [`ranked_offers`], without the machines that are too small for `photo`.
-fn offers_holding<'a>(
+pub(super) fn offers_holding<'a>(
     now: Time,
     fleet: &'a Fleet,
     recogniser: &str,
@@ -181,6 +183,7 @@ fn offers_holding<'a>(
                 reserved: kept.is_some(),
                 escape: None,
                 step: 0,
+                suspicion: fleet.control.doubts.suspicion(pool),
             }),
             // These reasons hit thousands of pools, and only the cheapest of them is ever named.
             Err(
@@ -218,7 +221,9 @@ pub(super) fn offers_for<'a>(
         &need.locality,
         Some(&need.resources),
     );
-    within_quotas(fleet, free, offers)
+    let (mut offers, mut others) = within_quotas(fleet, free, offers);
+    super::probe::keep_healthiest(fleet, &mut offers, &mut others);
+    (offers, others)
 }
 
 /// The first few offers of each size, for each quota. Others of that size cost more and get no further, so a search for
@@ -353,7 +358,10 @@ fn committed<'a>(fleet: &Fleet, offers: &[Offer<'a>]) -> Vec<Offer<'a>> {
     let mut paid = Vec::new();
     for one in &fleet.control.policy.commitments {
         let left = left(fleet, one);
-        let first = offers.iter().find(|offer| one.covers(offer.pool));
+        let first = offers
+            .iter()
+            .filter(|offer| one.covers(offer.pool))
+            .min_by_key(|offer| offer.suspicion);
         if let Some(offer) = first.filter(|_| left > 0) {
             let spent = offer.speed.machine.0.saturating_add(offer.speed.risk.0);
             paid.push(Offer {

@@ -235,12 +235,13 @@ fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
 /// Launches for the machines that are missing to reach a floor (a minimum of machines).
 fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Vec<(Buy, Vec<Share>)> {
     let policy = &fleet.control.policy;
-    let (mut offers, others) = within_quotas(
+    let (mut offers, mut others) = within_quotas(
         fleet,
         &room.free,
         ranked_offers(now, fleet, &floor.recogniser, &floor.locality),
     );
     offers.retain(|offer| floor.accepts(offer.pool));
+    super::probe::keep_healthiest(fleet, &mut offers, &mut others);
     // Of two machines that cost the same for a photo, prefer the smaller one: the amount of work is unknown, and a
     // small machine wastes less.
     offers.sort_by_key(|offer| (!offer.committed, offer.step, offer.rank(policy), offer.vcpus));

@@ -169,7 +169,7 @@ fn survey<T>(
     // Leave out types that were never measured: their cost is unknown.
     let spot = offers
         .iter()
-        .filter(|offer| offer.pool.market == Market::Spot && offer.of_type.is_none());
+        .filter(|offer| offer.pool.market == Market::Spot && offer.of_type.is_none() && offer.suspicion == 0);
     // Try the best pool of each size and region, not only the best pool overall. The overall best may have large
     // machines, which cost little per photo but more per hour than the small machine to be replaced.
     let mut sizes = BTreeSet::new();

@@ -183,7 +183,8 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
     let Some(large) = large.into_iter().find(|one| halved(one) && half_idle(one)) else {
         return Vec::new();
     };
-    let (offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
+    let (mut offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
+    offers.retain(|offer| offer.suspicion == 0);
     let cheap = offers
         .iter()
         .filter(|offer| offer.price().0 <= large.unit.price.0 / 2);

@@ -12,8 +12,9 @@ use super::{AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, Stop
 use crate::limits::DRAINS_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Locality, StoppedSpare, Unit};
 use crate::policy::bill::cost;
+use crate::state::Part;
 use crate::state::fleet::machines::EndReason;
-use crate::types::{EnvId, Market, MicroUsd, SpecId, Time};
+use crate::types::{EnvId, Market, MicroUsd, Pool, SpecId, Time};
 
 /// Machines that are kept for a burst, and machines that are bought when it comes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,7 +116,9 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
         units: Vec::new(),
         ..fleet.clone()
     };
-    let (offers, _) = ranked_offers(now, &at_rest, &spares.recogniser, &Locality::default());
+    let (mut offers, _) = ranked_offers(now, &at_rest, &spares.recogniser, &Locality::default());
+    // One failure is no reason to replace all spares.
+    offers.retain(|offer| !has_failed_twice(fleet, offer.pool));
     let on_demand = || {
         offers
             .iter()
@@ -183,6 +186,14 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     })
 }
 
+fn has_failed_twice(fleet: &Fleet, pool: &Pool) -> bool {
+    fleet
+        .control
+        .doubts
+        .of(pool)
+        .any(|(part, doubt)| doubt.tries >= 2 && !matches!(part, Part::Region(_) | Part::Market(..)))
+}
+
 /// The minimum numbers of machines (floors) to keep for a burst. There are up to three: `mix.hot` running machines,
 /// spot or on demand; `mix.stopped` on-demand machines, running or stopped; and `mix.hot + mix.stopped` machines in
 /// total. The floors do not depend on how many machines exist, so releasing a machine causes no purchase.
@@ -225,7 +236,7 @@ fn may_start(now: Time, fleet: &Fleet, one: &StoppedSpare) -> bool {
         && fleet
             .quota_of(&one.pool)
             .is_none_or(|at| vcpus <= u64::from(fleet.quotas[at].free()));
-    one.stopped && is_open && has_room
+    one.stopped && !has_failed_twice(fleet, &one.pool) && is_open && has_room
 }
 
 /// For each spec: µs until a stopped machine has done its first photos if it is started now. Only machines that may
@@ -399,7 +410,10 @@ pub fn surplus(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Release> {
     if fleet.control.policy.spares.is_some() && mix.is_none() {
         return Vec::new();
     }
-    let fits = |one: &StoppedSpare| mix.is_some_and(|mix| mix.instance_type == one.pool.instance_type);
+    let fits = |one: &StoppedSpare| {
+        mix.is_some_and(|mix| mix.instance_type == one.pool.instance_type)
+            && !has_failed_twice(fleet, &one.pool)
+    };
     let mut resting: Vec<&StoppedSpare> = fleet.stopped.iter().filter(|one| one.stopped).collect();
     resting.sort_by_key(|one| (!fits(one), one.price, &one.machine));
     let kept = mix.map_or(0, |mix| (mix.stopped + mix.stopped / 4) as usize);

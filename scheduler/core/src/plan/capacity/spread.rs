@@ -166,6 +166,7 @@ pub(super) fn spread(
             all.rest(first, left)
         };
     }
+    all.share_among_zones();
     all.counts
 }
 
@@ -229,6 +230,48 @@ impl Spread<'_, '_> {
     /// must be too.
     fn may_follow(&self, first: &Offer, offer: &Offer) -> bool {
         offer.step == first.step && (first.away || !offer.away) && !offer.committed
+    }
+
+    /// Moves machines to the same type in another zone, at about the same cost, until no zone has over half of them.
+    fn share_among_zones(&mut self) {
+        let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
+        let bought: Vec<usize> = (0..self.offers.len()).filter(|at| self.counts[*at] > 0).collect();
+        for &at in &bought {
+            let machines = zones.entry(&self.offers[at].pool.zone_id).or_default();
+            *machines = machines.saturating_add(self.counts[at]);
+        }
+        let all = zones
+            .values()
+            .fold(0, |sum: u32, machines| sum.saturating_add(*machines));
+        // An operator who lets one pool have more than half lets its zone have that too.
+        let most =
+            (u64::from(all) * u64::from(self.policy.share.max(WHOLE / 2))).div_ceil(WHOLE.into()) as u32;
+        for &from in bought.iter().rev() {
+            let own = &self.offers[from];
+            let excess = zones[own.pool.zone_id.as_str()]
+                .saturating_sub(most)
+                .min(self.counts[from]);
+            let is_twin = |to: &usize| {
+                let other = &self.offers[*to];
+                other.pool.instance_type == own.pool.instance_type
+                    && (other.pool.market, &other.pool.region) == (own.pool.market, &own.pool.region)
+                    && other.pool.zone_id != own.pool.zone_id
+                    && other.max == u32::MAX
+                    && CostLimit::ALIKE.allows(own, other)
+                    && self.may_follow(own, other)
+                    && self.does[*to].saturating_mul(2) >= self.does[from]
+            };
+            if excess > 0
+                && !own.committed
+                && let Some(to) = (0..self.offers.len()).find(is_twin)
+            {
+                self.counts[from] -= excess;
+                self.counts[to] += excess;
+                zones
+                    .entry(&own.pool.zone_id)
+                    .and_modify(|machines| *machines -= excess);
+            }
+        }
     }
 
     fn parts(&self) -> usize {

@@ -29,6 +29,9 @@ impl Replica {
             CloudOutcome::Retry { after } => return one.schedule_retry(elapsed, after),
             _ => return one.schedule_retry(elapsed, 0),
         };
+        leader
+            .health
+            .record_list(&self.state, &region, &found, one.failed > 0);
         (one.in_flight, one.failed) = (false, 0);
         one.not_before = elapsed + list_every(&self.state, &region);
         leader.calls.list_soon.remove(&region);

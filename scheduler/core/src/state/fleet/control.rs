@@ -3,15 +3,18 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::doubts::Doubts;
 use crate::command::Shortage;
 use crate::policy::{BuyingPolicy, Mode};
+use crate::records::Added;
 use crate::records::table::Table;
 use crate::types::{Index, MicroUsd, Time};
 
-/// A brake: why launches are stopped until a person releases it ("thaws").
+/// A brake: why launches are stopped. Brakes about money last until a person releases them ("thaws").
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Brake {
-    /// This many machines in a row, made from this template (version of the machine image), never joined.
+    /// This many machines in a row, made from this template (version of the machine image), never joined. Only
+    /// before version [`HEALTH`](crate::version::HEALTH).
     NeverJoined { template: u32, machines: u32 },
     /// Too many launches were committed within an hour; `count` is their number.
     Launches { count: u32 },
@@ -73,6 +76,9 @@ pub struct Control {
     pub thawed: Option<Time>,
     /// The trial of a policy beside the one in force, if there is one.
     pub shadow: Option<Trial>,
+    /// The parts of the cloud that are in doubt.
+    #[serde(default, with = "Added::<15, 1>")]
+    pub doubts: Doubts,
 }
 
 impl Default for Control {
@@ -94,6 +100,7 @@ impl Default for Control {
             quarter_recorded: None,
             thawed: None,
             shadow: None,
+            doubts: Doubts::default(),
         }
     }
 }

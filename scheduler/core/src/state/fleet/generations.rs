@@ -15,7 +15,7 @@ use crate::reply::CommandError;
 use crate::state::{Context, State};
 use crate::types::{InstanceId, Time};
 
-/// The recogniser by whose ranking of pools a canary is bought. A canary only has to join.
+/// The recogniser by whose ranking of pools a canary is bought.
 pub const CANARY_RECOGNISER: &str = "noop";
 
 /// What the workers of one region are made from.
@@ -85,6 +85,8 @@ pub enum GenerationCommand {
     GiveUp(u32),
     /// Drains and ends those of these machines that are not of the generation in force.
     Retire(Vec<InstanceId>),
+    /// Gives up the generation in force after it was accepted. From version [`HEALTH`](crate::version::HEALTH) on.
+    Revoke(u32),
 }
 
 /// The generations that are kept.
@@ -169,8 +171,19 @@ impl State {
             .is_some_and(|one| one.state == GenerationState::Trial && proven < one.number)
     }
 
+    /// True if this generation is good and in force, came through a trial, and has a good one to return to.
+    pub(crate) fn may_revoke(&self, number: u32) -> bool {
+        let is_good = |generation: &Generation| generation.state == GenerationState::Good;
+        self.generation().is_some_and(|own| {
+            own.number == number
+                && is_good(own)
+                && own.kind != GenerationKind::Configuration
+                && self.generations.get(own.previous).is_some_and(is_good)
+        })
+    }
+
     /// The generation of a machine; 0 if its launch is forgotten.
-    fn generation_of(&self, machine: &Machine) -> u32 {
+    pub(crate) fn generation_of(&self, machine: &Machine) -> u32 {
         let launch = self.launches.get(machine.launch);
         launch.map_or(0, |launch| launch.wanted.template)
     }
@@ -206,6 +219,15 @@ impl State {
                 }
                 Ok(())
             }
+            GenerationCommand::Revoke(number) if self.may_revoke(*number) => {
+                self.generations
+                    .table
+                    .get_mut(number)
+                    .expect("it is in force")
+                    .state = GenerationState::Trial;
+                self.change_generations(context, &GenerationCommand::GiveUp(*number), why)
+            }
+            GenerationCommand::Revoke(_) => Err(CHANGED),
             GenerationCommand::Retire(machines) => {
                 for id in machines.iter().take(DRAINS_PER_PLAN_MAX) {
                     if self.control.may_buy()

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Sizing;
+use crate::command::{AheadReason, Sizing};
 use crate::limits::MACHINES_GONE_KEPT;
 use crate::policy::bill::Terms;
 use crate::records::Added;
@@ -127,6 +127,11 @@ pub struct Launch {
 }
 
 impl Launch {
+    /// True if the launch tests a part of the cloud that is in doubt.
+    pub fn is_probe(&self) -> bool {
+        matches!(self.reason.ahead, Some(AheadReason::Probe(_)))
+    }
+
     /// How many machines are still expected from the launch; 0 once its outcome is known.
     pub fn machines_expected(&self) -> u32 {
         match self.settled {

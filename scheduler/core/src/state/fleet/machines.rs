@@ -38,6 +38,8 @@ pub enum EndReason {
     Spare,
     /// The machine is not of the generation of workers that is in force.
     Outdated,
+    /// The machine does not read photos that others read. From version [`HEALTH`](crate::version::HEALTH) on.
+    Unhealthy,
 }
 
 /// How a machine ended.
@@ -144,6 +146,11 @@ impl Machine {
     /// True until the machine has ended.
     pub fn is_live(&self) -> bool {
         self.gone.is_none()
+    }
+
+    /// When the cluster asked for the machine, or for its last restart.
+    pub fn asked(&self) -> Time {
+        self.restarted.unwrap_or(self.wanted)
     }
 
     /// How far a live machine is, in a word for people.

@@ -13,7 +13,7 @@ use crate::limits::{CLOUD_AHEAD_MAX, SIGHTINGS_PER_ENTRY_MAX, UNFIT_FOR};
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, LaunchId, Pool, SpecId, Time, WorkerId};
-use crate::version::{DOCUMENTS, STARTS};
+use crate::version::{DOCUMENTS, HEALTH, STARTS};
 
 /// One observation of a machine or a launch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -272,6 +272,13 @@ impl State {
         }
     }
 
+    /// The spec for whose photos a machine was bought; 0 if it was bought ahead, or its launch is forgotten.
+    pub(crate) fn bought_for(&self, machine: &super::machines::Machine) -> SpecId {
+        self.launches
+            .get(machine.launch)
+            .map_or(SpecId::default(), |launch| launch.reason.spec)
+    }
+
     /// The machines of the policy's image that run or ended within [`UNFIT_FOR`], each with the spec that it was bought
     /// for and what its agent offered.
     pub fn recent_joins(&self) -> impl Iterator<Item = (&super::machines::Machine, SpecId, &Join)> {
@@ -324,12 +331,12 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Counts a machine whose agent never joined. Too many such machines in a row trigger a brake, which stops all
-    /// launches until a person releases it. Only machines with the policy's current template (version of the machine
-    /// image) count.
+    /// Counts a machine whose agent never joined. Only machines with the policy's current template count. Before
+    /// version [`HEALTH`], too many in a row trigger a brake.
     pub(crate) fn count_never_joined(&mut self, context: &mut Context, launch: LaunchId) {
         use super::control::Brake;
         let at = context.at;
+        let brakes = self.version() < HEALTH;
         let template = self
             .launches
             .get(launch)
@@ -340,7 +347,7 @@ impl State {
         }
         control.never_joined += 1;
         let machines = control.never_joined;
-        if machines >= control.policy.brakes.never_joined && control.brake.is_none() {
+        if brakes && machines >= control.policy.brakes.never_joined && control.brake.is_none() {
             let brake = Brake::NeverJoined { template, machines };
             control.brake = Some((brake, at));
             context.emit(EnvId::default(), None, Fact::Braked { brake });

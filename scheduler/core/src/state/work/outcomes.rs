@@ -14,7 +14,7 @@ use crate::records::rows::{Row, Rows};
 use crate::records::table::encode;
 use crate::reply::{CommandError, Reply, RunVerdict};
 use crate::state::{Context, State};
-use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
+use crate::types::{EnvId, Fence, JobId, SpecId, Time, WorkerId};
 
 /// Attempts of consecutive tasks that ended in the same way.
 pub(crate) struct EndedAttempts {
@@ -136,10 +136,7 @@ impl State {
     ) {
         let job = self.jobs.get_in(key.env, key.job).expect("a run's job");
         let tried = self.attempts_so_far(key.env, key.job, task);
-        let allowed = match self.specs.get(job.spec).map_or(0, |spec| spec.max_attempts) {
-            0 => self.meta().settings.max_attempts,
-            asked => u64::from(asked),
-        };
+        let allowed = self.attempts_allowed(job.spec);
         let over = if cause.is_loss() {
             u64::from(tried.losses) + 1 > self.meta().settings.max_losses
         } else {
@@ -177,6 +174,24 @@ impl State {
             };
             self.requeue_task(context, key.env, key, task, &lost);
         }
+    }
+
+    fn attempts_allowed(&self, spec: SpecId) -> u64 {
+        match self.specs.get(spec).map_or(0, |spec| spec.max_attempts) {
+            0 => self.meta().settings.max_attempts,
+            asked => u64::from(asked),
+        }
+    }
+
+    /// True if a task that has failed fails for good with one more failure of that kind.
+    pub(crate) fn is_last_attempt(&self, id: JobId, task: u64) -> bool {
+        self.jobs.get(id).is_some_and(|(env, job)| {
+            let (tried, settings) = (self.attempts_so_far(env, id, task), &self.meta().settings);
+            let is_last = |so_far: u32, allowed: u64| so_far > 0 && u64::from(so_far) + 1 >= allowed;
+            is_last(tried.attempts, self.attempts_allowed(job.spec))
+                || is_last(tried.deaths, settings.max_deaths)
+                || is_last(tried.losses, settings.max_losses + 1)
+        })
     }
 
     fn count_for_worker(&mut self, worker: WorkerId, cause: Option<Cause>, count: u64) {

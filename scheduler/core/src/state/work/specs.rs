@@ -83,6 +83,11 @@ impl Specs {
         self.table.get(&(*env, id)).map(|shared| &shared.spec)
     }
 
+    /// All specs that jobs use.
+    pub fn iter(&self) -> impl Iterator<Item = &Spec> {
+        self.table.iter().map(|(_, shared)| &shared.spec)
+    }
+
     pub(crate) fn reindex(&mut self) {
         self.by_spec = self
             .table

@@ -104,5 +104,9 @@ fn verdict(vitals: &rebound_core::query::Vitals) -> (bool, bool, String) {
         vitals.is_short,
         vitals.is_braked,
     );
-    (signs != (0, 0, false, false), true, format!("{signs:?}"))
+    (
+        signs != (0, 0, false, false) || !vitals.troubles.is_empty(),
+        !vitals.troubles.is_empty() || !vitals.doubts.0.is_empty(),
+        format!("{signs:?} {:?}", vitals.troubles),
+    )
 }

@@ -89,6 +89,13 @@ impl Jobs {
         of_spec.map(move |(second, photos)| (due(*second), *photos))
     }
 
+    /// True if photos of a spec have not ended and have no deadline.
+    pub fn has_undated(&self, spec: SpecId) -> bool {
+        self.backlog
+            .get(&spec)
+            .is_some_and(|due| due.contains_key(&NEVER))
+    }
+
     pub(super) fn sum_of_backlog(&self) -> Backlog {
         let mut backlog = Backlog::new();
         for ((env, id, first), note, job) in self.live_appends() {

@@ -104,6 +104,7 @@ impl State {
                 | Command::LaunchSettled(_)
                 | Command::MachinesObserved(_)
                 | Command::Prices(_)
+                | Command::Health(_)
                 | Command::NeverJoined(_)
                 | Command::SetPolicy { .. }
                 | Command::Freeze { .. }

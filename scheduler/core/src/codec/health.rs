@@ -1,0 +1,36 @@
+//! Describes in words which parts of the cloud are avoided, and why.
+
+use super::ledger::describe_pool;
+use crate::state::{Doubt, Fault, Part};
+use crate::types::Market;
+
+/// A part of the cloud in words, such as `zone euw1-az1`.
+pub fn describe_part(part: &Part) -> String {
+    match part {
+        Part::Region(region) => format!("region {region}"),
+        Part::Zone(_, zone) => format!("zone {zone}"),
+        Part::Market(region, Market::Spot) => format!("spot in {region}"),
+        Part::Market(region, _) => format!("on-demand in {region}"),
+        Part::Graviton => "Graviton".to_owned(),
+        Part::Family(family) => format!("family {family}"),
+        Part::Pool(pool) => format!("pool {}", describe_pool(pool)),
+    }
+}
+
+/// The last failure of a part, with the cloud's own words or the machine's id.
+pub fn describe_doubt(doubt: &Doubt) -> String {
+    let fault = match doubt.fault {
+        Fault::Refused => "the cloud refused a launch",
+        Fault::Unanswered => "a launch got no answer",
+        Fault::Dry => "many pools had no machine",
+        Fault::NoJoin => "a machine did not join",
+        Fault::Lacks => "a machine joined without the recogniser",
+        Fault::Silent => "a machine fell silent",
+        Fault::Fails => "photos kept failing on a machine",
+        Fault::Slow => "photos took far too long on a machine",
+    };
+    match doubt.words.as_str() {
+        "" => fault.to_owned(),
+        words => format!("{fault} ({words})"),
+    }
+}

@@ -1,0 +1,307 @@
+//! The leader's one idea of health. It has three rules:
+//!
+//! 1. A failure counts against all that the machine belongs to: its region, zone, market, processor, family and pool.
+//! 2. A success counts for all of them, and ends their doubt.
+//! 3. The policy buys where there is least doubt, and sends probes to the rest (`plan/capacity/probe.rs`).
+//!
+//! [`starts`] finds launches and boots that fail, and [`readers`] finds workers that read no photos. Start with
+//! [`Health::judge`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Leader;
+use super::observe::fleet::unfit;
+use crate::command::{AheadReason, Command, NotChosen, Scale};
+use crate::limits::{DOUBT_KEPT_FOR, DOUBT_WORDS_MAX, DOUBTS_MAX};
+use crate::plan::fleet::{MINUTE, Unit};
+use crate::policy::BuyingPolicy;
+use crate::state::generations::GenerationState;
+use crate::state::{Doubt, Doubts, EndReason, Fault, Launch, Machine, Part, State};
+use crate::types::{InstanceId, LaunchId, Pool, SECOND, SpecId, Time};
+use crate::version::HEALTH;
+
+mod readers;
+mod starts;
+
+pub(crate) use readers::{TRIES_MAX, Trust};
+
+/// A machine that has ended still counts as a failure or a success for this many µs.
+const WITNESS_FOR: u64 = 5 * MINUTE;
+/// A photo that was read up to this many µs before a failure speaks for its parts.
+const MEANWHILE: u64 = 5 * SECOND;
+
+/// One failure of a launch or a machine.
+struct Failure<'a> {
+    fault: Fault,
+    words: &'a str,
+    pool: &'a Pool,
+    /// When the cluster asked for the machine.
+    asked: Time,
+    template: u32,
+    spec: SpecId,
+}
+
+impl<'a> Failure<'a> {
+    fn of_launch(fault: Fault, words: &'a str, pool: &'a Pool, launch: &Launch) -> Failure<'a> {
+        Failure {
+            fault,
+            words,
+            pool,
+            asked: launch.at,
+            template: launch.wanted.template,
+            spec: SpecId::default(),
+        }
+    }
+
+    fn of_machine(fault: Fault, words: &'a str, state: &State, machine: &'a Machine) -> Failure<'a> {
+        Failure {
+            fault,
+            words,
+            pool: &machine.pool,
+            asked: machine.asked(),
+            template: state.generation_of(machine),
+            spec: SpecId::default(),
+        }
+    }
+}
+
+/// What one round of judging looks at.
+#[derive(Clone, Copy)]
+pub(crate) struct Round<'a> {
+    pub state: &'a State,
+    pub policy: &'a BuyingPolicy,
+    pub now: Time,
+}
+
+impl<'a> Round<'a> {
+    /// The machines that exist or have just ended.
+    fn machines(self) -> impl Iterator<Item = (&'a InstanceId, &'a Machine)> {
+        let machines = &self.state.machines;
+        machines
+            .live()
+            .chain(machines.ended_since(Time(self.now.0.saturating_sub(WITNESS_FOR))))
+    }
+
+    fn since(self, then: Time) -> u64 {
+        self.now.0.saturating_sub(then.0)
+    }
+
+    fn is_probe(self, machine: &Machine) -> bool {
+        self.state
+            .launches
+            .get(machine.launch)
+            .is_some_and(Launch::is_probe)
+    }
+}
+
+/// What a leader knows of broken parts. Only the doubts go into the log. A new leader finds the rest again.
+#[derive(Default)]
+pub(crate) struct Health {
+    pub doubts: Doubts,
+    pub starts: starts::Starts,
+    pub readers: readers::Readers,
+    /// The doubts that were last proposed, and when.
+    proposed: (Doubts, Time),
+    /// When this leader first judged, and the policy's `template` in the last round.
+    began: Option<(Time, u32)>,
+}
+
+impl Health {
+    /// Goes on from the doubts of the last leader.
+    pub fn of(state: &State) -> Health {
+        let doubts = state.control.get().doubts;
+        Health {
+            proposed: (doubts.clone(), Time(0)),
+            doubts,
+            ..Health::default()
+        }
+    }
+
+    /// Counts new failures and successes. It runs before each scaling round.
+    pub fn judge(&mut self, round: Round, leader: &Leader, clock_rate: u64) {
+        let (began, template) = self.began.get_or_insert((round.now, round.policy.template));
+        if std::mem::replace(template, round.policy.template) != round.policy.template {
+            // Another generation may work where the last one failed.
+            self.doubts
+                .0
+                .values_mut()
+                .for_each(|doubt| doubt.retry = round.now);
+        }
+        self.starts.judge(round, *began, &leader.calls, &mut self.doubts);
+        self.readers.judge(round, leader, clock_rate, &mut self.doubts);
+        if !self.doubts.0.is_empty() {
+            self.acquit(round);
+            self.forget(round, &unfit(round.state, &leader.market));
+        }
+    }
+
+    /// Ends the doubt of each part in which a machine has got beyond the step that failed.
+    fn acquit(&mut self, round: Round) {
+        let (state, readers) = (round.state, &self.readers);
+        let speaks_for = |doubt: &Doubt, machine: &Machine| {
+            let worker = machine.joined.map(|(worker, _)| worker);
+            let is_later = machine.asked() >= doubt.counts_from;
+            match doubt.fault {
+                Fault::Refused | Fault::Unanswered | Fault::Dry => machine.wanted >= doubt.counts_from,
+                Fault::NoJoin => is_later && worker.is_some(),
+                Fault::Lacks => {
+                    let spec = state
+                        .specs
+                        .get(doubt.spec)
+                        .or_else(|| state.specs.get(state.bought_for(machine)));
+                    let join = worker
+                        .and_then(|worker| state.workers.get(worker))
+                        .map(|worker| &worker.join);
+                    is_later && join.is_some_and(|join| spec.is_none_or(|spec| join.has_recogniser(spec)))
+                }
+                Fault::Silent | Fault::Fails | Fault::Slow => {
+                    worker.is_some_and(|worker| readers.reads_well(worker, doubt.counts_from))
+                }
+            }
+        };
+        let acquitted = self.doubts.0.extract_if(.., |part, doubt| {
+            round
+                .machines()
+                .any(|(_, machine)| part.covers(&machine.pool) && speaks_for(doubt, machine))
+        });
+        // A part that failed again and again was the cause. Its pools need no probes of their own.
+        let causes: Vec<_> = acquitted.filter(|(_, doubt)| doubt.tries >= TRIES_MAX).collect();
+        self.doubts.0.retain(
+            |part, _| !matches!(part, Part::Pool(pool) if causes.iter().any(|(cause, _)| cause.covers(pool))),
+        );
+    }
+
+    /// Forgets doubts that are old, that an operator has thawed, or whose cause was a generation or a job.
+    fn forget(&mut self, round: Round, unfit: &BTreeSet<SpecId>) {
+        let thawed = round.state.control.stored().and_then(|control| control.thawed);
+        self.doubts.0.retain(|_, doubt| {
+            let generation = round.state.generations.get(doubt.template);
+            round.since(doubt.at) < DOUBT_KEPT_FOR
+                && thawed < Some(doubt.at)
+                && generation.is_none_or(|generation| generation.state != GenerationState::GivenUp)
+                && !(doubt.fault == Fault::Lacks && unfit.contains(&doubt.spec))
+        });
+        while self.doubts.0.len() > DOUBTS_MAX {
+            let least = self
+                .doubts
+                .0
+                .iter()
+                .min_by_key(|(part, doubt)| (!matches!(part, Part::Pool(_)), doubt.at));
+            let part = least.expect("there are many").0.clone();
+            self.doubts.0.remove(&part);
+        }
+    }
+
+    /// False for a launch whose machines no photo may count on.
+    pub fn counts_on(&self, id: LaunchId, launch: &Launch) -> bool {
+        !launch.is_probe() && !self.starts.overdue_launches.contains(&id)
+    }
+
+    /// Takes from a machine in the policy's view what it will not do.
+    pub fn discount(&self, state: &State, unit: &mut Unit) {
+        if let Some(worker) = unit.worker {
+            unit.speeds
+                .retain(|spec, _| self.readers.counts_on(worker, *spec));
+            if self.readers.condemned.contains(&worker) && !unit.leaves {
+                unit.leaves = true;
+                unit.over = (unit.held == 0).then_some(EndReason::Unhealthy);
+            }
+        } else if let Some((id, machine)) = unit
+            .machine
+            .as_ref()
+            .and_then(|id| Some((id, state.machines.get(id)?)))
+        {
+            let is_probe = machine.restarted.is_none()
+                && state.launches.get(machine.launch).is_some_and(Launch::is_probe);
+            unit.leaves |= is_probe || self.starts.failed.contains(id);
+            if self.starts.given_up.contains(id) && machine.joined.is_none() && machine.ending.is_none() {
+                unit.over = Some(EndReason::NeverJoined);
+            }
+        }
+    }
+
+    /// Notes the probes of a plan. In an older cluster, also replaces the reasons that older builds cannot read.
+    pub fn adopt(&mut self, round: Round, scale: &mut Scale) {
+        let is_old = round.state.version() < HEALTH;
+        for buy in &mut scale.buy {
+            if let (Some(AheadReason::Probe(_)), Some(choice)) =
+                (&buy.reason.ahead, buy.wanted.choices.first())
+            {
+                let (pool, known_by) = (
+                    buy.wanted.pool(choice),
+                    Time(round.now.0.saturating_add(2 * buy.reason.ready_in)),
+                );
+                for (_, doubt) in self.doubts.0.iter_mut().filter(|(part, _)| part.covers(&pool)) {
+                    doubt.back_off(known_by, round.policy);
+                }
+                buy.reason.ahead.take_if(|_| is_old);
+            }
+            buy.reason
+                .instead_of
+                .take_if(|(.., why)| is_old && *why == NotChosen::Avoided);
+        }
+        for release in scale
+            .release
+            .iter_mut()
+            .filter(|release| is_old && release.why == EndReason::Unhealthy)
+        {
+            release.why = EndReason::Drained;
+        }
+    }
+
+    /// The command that writes changed doubts to the log, or releases a brake.
+    pub fn command(&mut self, round: Round) -> Option<Command> {
+        let releases = round.state.has_spent_brake(round.now) && round.since(self.proposed.1) > MEANWHILE;
+        (round.state.version() >= HEALTH && (releases || self.doubts != self.proposed.0)).then(|| {
+            self.proposed = (self.doubts.clone(), round.now);
+            Command::Health(self.doubts.clone())
+        })
+    }
+}
+
+impl Doubts {
+    /// Counts a failure against all parts of its pool. But if the region works, and a part was in doubt before the
+    /// machine was asked for, then that part explains the failure. Only the pool is added, so that the next probe differs.
+    fn blame(&mut self, round: Round, failure: &Failure) {
+        let is_explained = !self.0.contains_key(&Part::Region(failure.pool.region.clone()))
+            && self
+                .of(failure.pool)
+                .any(|(_, doubt)| doubt.since <= failure.asked);
+        for part in Part::all_of(failure.pool) {
+            if !is_explained || self.0.contains_key(&part) || matches!(part, Part::Pool(_)) {
+                self.blame_part(round, part, failure);
+            }
+        }
+    }
+
+    fn blame_part(&mut self, Round { policy, now, .. }: Round, part: Part, failure: &Failure) {
+        let Failure {
+            fault,
+            asked,
+            template,
+            spec,
+            ..
+        } = *failure;
+        let doubt = self.0.entry(part).or_insert(Doubt {
+            fault,
+            words: String::new(),
+            tries: 0,
+            since: now,
+            at: asked,
+            counts_from: Time(0),
+            retry: now,
+            template,
+            spec,
+        });
+        if asked >= doubt.at {
+            (doubt.fault, doubt.tries, doubt.at) = (fault, doubt.tries.saturating_add(1), now);
+            doubt.counts_from = if fault.needs_photo() {
+                Time(now.0.saturating_sub(MEANWHILE))
+            } else {
+                asked
+            };
+            doubt.words = failure.words.chars().take(DOUBT_WORDS_MAX).collect();
+            doubt.back_off(now, policy);
+        }
+    }
+}

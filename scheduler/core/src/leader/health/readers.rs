@@ -1,0 +1,419 @@
+//! Finds workers that have joined and do not read photos: they lack the recogniser, fail, or crawl.
+//!
+//! The photos may be at fault as well, and only another machine can tell. So a suspect counts as no capacity, and the
+//! policy buys one that differs. If that reads the photos, the suspect is condemned and ends. If [`TRIES_MAX`] machines
+//! in a row do no better, the photos are at fault, and nobody is suspected for them any more.
+
+use super::*;
+use crate::event::{Event, Fact};
+use crate::leader::failing_workers::{FailedPhotos, may_be_worker_fault};
+use crate::state::SessionState;
+use crate::state::work::workers::Worker;
+use crate::types::{JobId, WorkerId};
+
+/// So many purchases in a row may fail with the same photos before these count as bad.
+pub(crate) const TRIES_MAX: u32 = 3;
+/// A worker crawls if a photo takes this many times as long as usual, and at least [`SLOW_BY`] µs more. Families differ
+/// by up to five times.
+const SLOW: u64 = 6;
+const SLOW_BY: u64 = 3 * SECOND;
+/// A worker's speed counts after this many photos.
+const MEASURED_AFTER: u64 = 3;
+/// A worker that has read photos before is condemned only after this many µs as a suspect. Short outages pass meanwhile.
+const CONDEMNED_AFTER: u64 = 30 * SECOND;
+/// A photo waits at most this many µs for another machine. Tries are forgotten after as long without a failure.
+const PATIENCE: u64 = 10 * MINUTE;
+
+/// Who may try the failed photos of one spec again, while the cluster can buy another machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Trust(
+    /// The workers that are no suspects. True if they may also take a photo's last attempt.
+    BTreeMap<WorkerId, bool>,
+);
+
+impl Trust {
+    /// True if a photo that has failed `on` these workers may go to `worker`.
+    pub fn allows(
+        &self,
+        state: &State,
+        worker: WorkerId,
+        (job, task): (JobId, u64),
+        on: &[WorkerId],
+    ) -> bool {
+        let name = |id: &WorkerId| state.workers.get(*id).map(|worker| &worker.join.name);
+        let is_second = || on.iter().any(|other| name(other) != name(&worker));
+        self.0
+            .get(&worker)
+            .is_some_and(|is_proven| (*is_proven && is_second()) || !state.is_last_attempt(job, task))
+    }
+}
+
+/// How the photos of one spec fare.
+#[derive(Default)]
+struct SpecHealth {
+    /// The usual µs of a photo in a slot; 0 if unknown.
+    usual: u64,
+    /// Purchases in a row that have become suspects.
+    tries: u32,
+    /// When the first and the last of them did.
+    tried: (Time, Time),
+    /// When a photo last failed, or a worker was last suspected.
+    troubled: Time,
+    /// Since when a failed photo has had no worker that may take it.
+    stranded: Option<Time>,
+}
+
+impl SpecHealth {
+    /// Ends the doubts of the present tries, because the photos were at fault.
+    fn forgive(&self, spec: SpecId, doubts: &mut Doubts) {
+        doubts.0.retain(|_, doubt| {
+            !(self.tries > 0
+                && doubt.spec == spec
+                && doubt.fault.needs_photo()
+                && doubt.since >= self.tried.0)
+        });
+    }
+
+    fn is_slow(&self, took: u64) -> bool {
+        self.usual > 0 && took > self.usual.saturating_mul(SLOW).max(self.usual + SLOW_BY)
+    }
+}
+
+/// The workers that do not read photos, and those that do.
+#[derive(Default)]
+pub(crate) struct Readers {
+    specs: BTreeMap<SpecId, SpecHealth>,
+    /// Since when each worker is a suspect for a spec.
+    suspects: BTreeMap<(WorkerId, SpecId), Time>,
+    /// Bought workers that get no more photos, and end.
+    pub condemned: BTreeSet<WorkerId>,
+    /// When each worker last read a photo.
+    read: BTreeMap<WorkerId, Time>,
+    /// The same, as long as nothing speaks against the worker or its speed.
+    read_well: BTreeMap<WorkerId, Time>,
+    pub trust: BTreeMap<SpecId, Trust>,
+}
+
+impl Health {
+    /// Notes the outcome of an attempt. `before`: the photos that had failed before this event.
+    pub fn record_attempt(&mut self, state: &State, event: &Event, before: &FailedPhotos) {
+        let (worker, tasks, cause) = match event.fact {
+            Fact::Recorded {
+                worker,
+                first,
+                count,
+                cause,
+                ..
+            } => (worker, Some((first, count)), cause),
+            Fact::Requeued { worker, cause, .. } => (worker, None, Some(cause)),
+            _ => return,
+        };
+        let Some((id, (_, job))) = event.job.and_then(|id| Some((id, state.jobs.get(id)?))) else {
+            return;
+        };
+        // Without a policy that acts there are no rounds, and so no specs here.
+        let Some(health) = self.readers.specs.get_mut(&job.spec) else {
+            return;
+        };
+        let failed_elsewhere = tasks.is_some_and(|(first, count)| {
+            before
+                .of_tasks(id, first, count)
+                .flatten()
+                .any(|other| *other != worker)
+        });
+        match cause {
+            None => {
+                self.readers.read.insert(worker, event.at);
+                if failed_elsewhere {
+                    health.tries = 0;
+                }
+            }
+            Some(cause) => {
+                if may_be_worker_fault(cause) {
+                    health.troubled = event.at;
+                }
+                if failed_elsewhere {
+                    health.forgive(job.spec, &mut self.doubts);
+                }
+            }
+        }
+    }
+}
+
+impl Readers {
+    /// False if the photos of this spec need another machine than this worker's.
+    pub(super) fn counts_on(&self, worker: WorkerId, spec: SpecId) -> bool {
+        let is_stranded = self.trust.contains_key(&spec)
+            && self
+                .specs
+                .get(&spec)
+                .is_some_and(|health| health.stranded.is_some());
+        !is_stranded && !self.suspects.contains_key(&(worker, spec))
+    }
+
+    /// True if the worker has read a photo at a usual speed, at `from` or later.
+    pub(super) fn reads_well(&self, worker: WorkerId, from: Time) -> bool {
+        self.read_well.get(&worker).is_some_and(|at| *at >= from)
+    }
+
+    /// True if a photo's time in a slot, in µs, says more about its machine than about the machine's type.
+    pub fn is_slow(&self, spec: SpecId, took: u64) -> bool {
+        self.specs.get(&spec).is_some_and(|health| health.is_slow(took))
+    }
+
+    pub(super) fn judge(&mut self, round: Round, leader: &Leader, clock_rate: u64, doubts: &mut Doubts) {
+        let state = round.state;
+        self.specs.retain(|spec, _| state.specs.get(*spec).is_some());
+        self.read
+            .retain(|worker, _| state.workers.live(*worker).is_some());
+        self.condemned
+            .retain(|worker| state.workers.live(*worker).is_some());
+        self.read_well.clone_from(&self.read);
+        self.read_well.retain(|worker, _| {
+            leader.failing_workers.of(*worker).is_none() && !self.condemned.contains(worker)
+        });
+        self.trust.clear();
+        let before = std::mem::take(&mut self.suspects);
+        let failed = leader.failed.samples(state);
+        let specs: BTreeSet<SpecId> = state
+            .jobs
+            .unended_specs()
+            .chain(before.keys().map(|(_, spec)| *spec))
+            .collect();
+        let workers: Vec<_> = state
+            .workers
+            .iter_live()
+            .filter(|(_, worker)| worker.state == SessionState::Active)
+            .collect();
+        for spec in specs {
+            let can_buy = state
+                .specs
+                .get(spec)
+                .and_then(|spec| leader.market.speeds.get(spec.name()))
+                .is_some_and(|pools| !pools.is_empty());
+            if can_buy && state.control.may_buy() {
+                let failed = failed.get(&spec).map_or(&[][..], Vec::as_slice);
+                let case = Case {
+                    round,
+                    leader,
+                    clock_rate,
+                    spec,
+                    workers: &workers,
+                    failed,
+                };
+                self.judge_workers(&case, &before, doubts);
+                self.judge_retries(&case);
+            }
+        }
+        // A probe's first photos must not end a doubt before their time is known.
+        self.read_well.retain(|worker, _| {
+            let times = leader
+                .paces
+                .get(worker)
+                .into_iter()
+                .flat_map(|pace| &pace.service)
+                .filter(|(_, us)| **us > 0);
+            let is_odd = |(spec, us): (&SpecId, &u64)| {
+                self.specs
+                    .get(spec)
+                    .is_some_and(|health| health.is_slow(us.saturating_mul(2 * clock_rate)))
+            };
+            times.map(is_odd).max() == Some(false)
+        });
+    }
+
+    fn judge_workers(
+        &mut self,
+        case: &Case,
+        before: &BTreeMap<(WorkerId, SpecId), Time>,
+        doubts: &mut Doubts,
+    ) {
+        let (round, spec, state) = (case.round, case.spec, case.round.state);
+        let health = self.specs.entry(spec).or_default();
+        if round.since(health.troubled) > PATIENCE {
+            (health.tries, health.tried) = Default::default();
+        }
+        let present = case.lower_quartile();
+        if let Some(took) =
+            present.filter(|took| health.tries >= TRIES_MAX || !health.is_slow(took.saturating_mul(2)))
+        {
+            health.usual = took;
+        }
+        for &(id, worker) in case.workers {
+            let fault = case.fault(id, worker, health);
+            let Some(fault) = fault.filter(|fault| *fault == Fault::Lacks || health.tries < TRIES_MAX) else {
+                continue;
+            };
+            let since = before.get(&(id, spec)).copied();
+            self.suspects.insert((id, spec), since.unwrap_or(round.now));
+            self.read_well.remove(&id);
+            let Some((name, machine)) = state.machines.of_worker(id) else {
+                continue;
+            };
+            let Some(since) = since else {
+                doubts.blame(
+                    round,
+                    &Failure {
+                        spec,
+                        ..Failure::of_machine(fault, &name.0, state, machine)
+                    },
+                );
+                if fault != Fault::Lacks && (health.tries == 0 || machine.asked() >= health.tried.1) {
+                    let first = if health.tries == 0 {
+                        round.now
+                    } else {
+                        health.tried.0
+                    };
+                    (health.tries, health.tried, health.troubled) =
+                        (health.tries + 1, (first, round.now), round.now);
+                }
+                if health.tries >= TRIES_MAX {
+                    health.forgive(spec, doubts);
+                }
+                continue;
+            };
+            let does_better = |(other, _): &(WorkerId, &Worker)| {
+                *other != id
+                    && self.read.get(other) >= Some(&since)
+                    && case
+                        .service(*other)
+                        .is_some_and(|took| !health.is_slow(took.saturating_mul(2)))
+            };
+            let is_proven = match fault {
+                Fault::Fails => {
+                    case.streak(id).1 > 0 && (worker.succeeded == 0 || round.since(since) > CONDEMNED_AFTER)
+                }
+                _ => case.workers.iter().any(does_better),
+            };
+            if is_proven && self.condemned.insert(id) {
+                health.tries = 0;
+            }
+        }
+    }
+
+    /// Decides who may try failed photos again, and whether these need a new machine.
+    fn judge_retries(&mut self, case: &Case) {
+        let (round, spec, state) = (case.round, case.spec, case.round.state);
+        let health = self.specs.entry(spec).or_default();
+        if case.failed.is_empty() {
+            health.stranded = None;
+            return;
+        }
+        // `soon` also trusts busy workers: they will prove themselves without a purchase.
+        let (mut trust, mut soon) = (Trust::default(), Trust::default());
+        for &(id, worker) in case.workers {
+            if state.may_run(&worker.join, spec)
+                && !self.suspects.contains_key(&(id, spec))
+                && !self.condemned.contains(&id)
+            {
+                let differs = |(_, machine): (_, &Machine)| {
+                    machine.asked() >= health.tried.1
+                        && !round.is_probe(machine)
+                        && !state.is_outdated(machine)
+                };
+                let is_proven = health.tries >= TRIES_MAX
+                    || self.read.get(&id) >= Some(&health.tried.1)
+                    || state.machines.of_worker(id).is_none_or(differs);
+                trust.0.insert(id, is_proven);
+                soon.0.insert(id, is_proven || state.runs.held_by(id) > 0);
+            }
+        }
+        let is_stranded = |photo: &(JobId, u64)| {
+            !soon
+                .0
+                .keys()
+                .any(|id| soon.allows(state, *id, *photo, case.leader.failed.on(photo.0, photo.1)))
+        };
+        health.stranded = case
+            .failed
+            .iter()
+            .any(is_stranded)
+            .then(|| health.stranded.unwrap_or(round.now));
+        if health.stranded.is_none_or(|since| round.since(since) <= PATIENCE) {
+            self.trust.insert(spec, trust);
+        }
+    }
+}
+
+/// The evidence about one spec.
+struct Case<'a> {
+    round: Round<'a>,
+    leader: &'a Leader,
+    clock_rate: u64,
+    spec: SpecId,
+    /// All workers that take photos.
+    workers: &'a [(WorkerId, &'a Worker)],
+    /// Some of the spec's photos that have failed and not ended.
+    failed: &'a [(JobId, u64)],
+}
+
+impl Case<'_> {
+    /// A worker's failures in a row, and how many of these photos another worker has read.
+    fn streak(&self, id: WorkerId) -> (u32, u32) {
+        self.leader
+            .failing_workers
+            .of(id)
+            .map_or((0, 0), |failures| failures.streak(self.spec))
+    }
+
+    /// The µs of a photo in a slot of a worker on which none fails.
+    fn service(&self, id: WorkerId) -> Option<u64> {
+        let took = self.leader.paces.get(&id)?.service(self.spec)?;
+        (self.streak(id).0 == 0).then(|| took.saturating_mul(self.clock_rate))
+    }
+
+    /// A time for a photo that a quarter of the workers reach. So most of them may crawl.
+    fn lower_quartile(&self) -> Option<u64> {
+        let measured = self
+            .workers
+            .iter()
+            .filter(|(_, worker)| worker.succeeded >= MEASURED_AFTER);
+        let mut all: Vec<u64> = measured.filter_map(|(id, _)| self.service(*id)).collect();
+        all.sort_unstable();
+        all.get(all.len() / 4).copied()
+    }
+
+    /// What is wrong with a worker.
+    fn fault(&self, id: WorkerId, worker: &Worker, health: &SpecHealth) -> Option<Fault> {
+        let state = self.round.state;
+        let (failures, read_elsewhere) = self.streak(id);
+        // One bad photo fails twice in a row on a worker that is alone.
+        if failures >= 2 + u32::from(worker.succeeded > 0) && (read_elsewhere > 0 || !self.failed.is_empty())
+        {
+            return Some(Fault::Fails);
+        }
+        let ((_, machine), spec) = (state.machines.of_worker(id)?, state.specs.get(self.spec)?);
+        if !worker.join.has_recogniser(spec) {
+            let is_listed = self
+                .leader
+                .market
+                .speeds
+                .get(spec.name())?
+                .contains_key(&machine.pool);
+            let is_for_it = [self.spec, SpecId::default()].contains(&state.bought_for(machine));
+            return (is_listed && is_for_it && worker.succeeded == 0).then_some(Fault::Lacks);
+        }
+        let crawls =
+            worker.succeeded >= MEASURED_AFTER && self.service(id).is_some_and(|took| health.is_slow(took));
+        // The first result may take a minute more than the slowest load of a model.
+        let waited = machine
+            .first_assigned
+            .filter(|_| worker.succeeded == 0)
+            .map_or(0, |at| self.round.since(at));
+        let hangs = waited > MINUTE
+            && health.is_slow((waited - MINUTE).saturating_sub(slowest_load(state)))
+            && state.runs.specs_of(id).all(|held| held == self.spec)
+            && state.runs.held_by(id) > 0;
+        (crawls || hangs).then_some(Fault::Slow)
+    }
+}
+
+/// The longest time that the machines of a pool take to load a model, in µs.
+fn slowest_load(state: &State) -> u64 {
+    state
+        .pools
+        .iter()
+        .map(|(_, record)| record.ready_parts().load)
+        .max()
+        .unwrap_or(0)
+}

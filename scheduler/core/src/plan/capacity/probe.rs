@@ -1,0 +1,101 @@
+//! Keeps purchases away from parts of the cloud that are in doubt, and buys the probes that can end a doubt. A probe is
+//! one small machine that no photo counts on.
+
+use super::floor::{self, Floor};
+use super::headroom::Headroom;
+use super::offers::{Offer, RejectedPool, offers_holding};
+use super::replace::{is_starting, launch};
+use super::spread::CostLimit;
+use super::{AheadReason, Buy, NotChosen};
+use crate::plan::fleet::Fleet;
+use crate::state::Part;
+use crate::types::{MicroUsd, SpecId, Time};
+
+/// Keeps the offers that are in least doubt. The best of the others joins the rejected pools.
+pub(super) fn keep_healthiest(fleet: &Fleet, offers: &mut Vec<Offer>, others: &mut Vec<RejectedPool>) {
+    let is_open = |offer: &Offer| {
+        offer.suspicion == 0 || !fleet.control.doubts.close(offer.pool, &fleet.control.policy)
+    };
+    let least = offers
+        .iter()
+        .filter(|offer| is_open(offer))
+        .map(|offer| offer.suspicion)
+        .min();
+    let stays = |offer: &Offer| Some(offer.suspicion) == least && is_open(offer);
+    if let Some(best) = offers.iter().find(|offer| !stays(offer)) {
+        let at = others.partition_point(|(_, total, _)| total.0 < best.total);
+        others.insert(at, (best.pool.clone(), MicroUsd(best.total), NotChosen::Avoided));
+        offers.retain(stays);
+    }
+}
+
+/// One probe, if machines are wanted and a part is due in which the policy would like to buy. It shares as little as it
+/// can with other parts in doubt, so that its fate tells about one of them.
+pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
+    let doubts = &fleet.control.doubts;
+    let is_tried = |part: &Part| {
+        fleet
+            .units
+            .iter()
+            .any(|unit| is_starting(unit) && part.covers(&unit.pool))
+    };
+    let due: Vec<_> = doubts
+        .0
+        .iter()
+        .filter(|(part, doubt)| doubt.retry <= now && !is_tried(part))
+        .collect();
+    if due.is_empty() {
+        return None;
+    }
+    let needs = fleet
+        .needs
+        .iter()
+        .map(|need| (need.spec, &need.recogniser, &need.locality, Some(&need.resources)));
+    let floors = floors
+        .iter()
+        .filter(|floor| !floor::is_met(fleet, floor))
+        .map(|floor| (&floor.recogniser, &floor.locality));
+    let canary = fleet
+        .expected
+        .iter()
+        .filter(|wanted| wanted.is_canary())
+        .map(|wanted| (&wanted.recogniser, &wanted.locality));
+    let ahead = floors
+        .chain(canary)
+        .map(|(recogniser, locality)| (SpecId::default(), recogniser, locality, None));
+    let free = Headroom::new(now, fleet).free;
+    let best_for = |(spec, recogniser, locality, photo): (SpecId, &String, _, Option<_>)| {
+        let (offers, _) = offers_holding(now, fleet, recogniser, locality, photo);
+        let healthy = offers
+            .iter()
+            .find(|offer| offer.suspicion == 0 && !offer.committed);
+        let is_missed = |offer: &Offer| healthy.is_none_or(|healthy| CostLimit::ALIKE.allows(healthy, offer));
+        let wanted = due.iter().filter(|(part, doubt)| {
+            (photo.is_some() || !doubt.fault.needs_photo())
+                && offers
+                    .iter()
+                    .any(|offer| part.covers(offer.pool) && is_missed(offer))
+        });
+        let wanted: Vec<&Part> = wanted.map(|(part, _)| *part).collect();
+        let is_probe = |offer: &Offer| {
+            offer.suspicion > 0
+                && free.machines(offer) > 0
+                && doubts.of(offer.pool).all(|(part, _)| wanted.contains(&part))
+        };
+        // Size comes before doubt, or a long outage would work its way up to the largest machines.
+        let rank = |offer: &Offer| (offer.vcpus.max(2), offer.suspicion, offer.price());
+        let offer = offers
+            .iter()
+            .filter(|offer| is_probe(offer))
+            .min_by_key(|offer| rank(offer))?;
+        let (part, _) = doubts.of(offer.pool).next()?;
+        let mut buy = launch(now, fleet, offer, 1, AheadReason::Probe(part.clone()));
+        buy.reason.spec = spec;
+        (buy.wanted.count > 0).then(|| (rank(offer), buy))
+    };
+    needs
+        .chain(ahead)
+        .filter_map(best_for)
+        .min_by_key(|(rank, _)| *rank)
+        .map(|(_, buy)| buy)
+}
