@@ -11,6 +11,7 @@
 
 mod child;
 mod gpus;
+mod self_test;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rebound_agent_protocol::frame::{Action, Outcome, Request};
-use rebound_agent_protocol::manifest::{Kind, Manifest};
+use rebound_agent_protocol::manifest::{Kind, Manifest, SELF_TEST_PHOTO};
 use rebound_proto::v1;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -103,10 +104,24 @@ pub struct Execution {
     pub label: String,
 }
 
+/// Why a recogniser is not offered.
+#[derive(Debug, thiserror::Error)]
+pub enum ProbeError {
+    /// Its process does not get ready.
+    #[error("{0}")]
+    Load(String),
+    /// It loads, but does not read its known photo as expected.
+    #[error("{SELF_TEST_PHOTO}: {0}")]
+    SelfTest(String),
+}
+
 impl Runner {
-    /// Loads each recogniser once to test it, on a GPU if the machine has one. Returns a runner with the recognisers
-    /// that loaded, and the errors of the others.
-    pub async fn probe(config: RunnerConfig, manifests: Vec<Manifest>) -> (Runner, Vec<(String, String)>) {
+    /// Loads each recogniser and has it read its known photo, on a GPU if the machine has one. Returns a runner with the
+    /// recognisers that passed, and the errors of the others.
+    pub async fn probe(
+        config: RunnerConfig,
+        manifests: Vec<Manifest>,
+    ) -> (Runner, Vec<(String, ProbeError)>) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let runner = Runner {
             parallel: config.slots.min(cores / config.threads.max(1)),
@@ -123,7 +138,12 @@ impl Runner {
         };
         let probes = runner.manifests.values().map(|manifest| async {
             let gpu = runner.gpus.take().filter(|_| manifest.has_models());
-            let loaded = Child::start(&runner.config, manifest, gpu).await;
+            let loaded = match Child::start(&runner.config, manifest, gpu).await {
+                Ok(child) => self_test::run(child, manifest)
+                    .await
+                    .map_err(ProbeError::SelfTest),
+                Err(why) => Err(ProbeError::Load(why)),
+            };
             (manifest.name.clone(), loaded)
         });
         let mut failed = Vec::new();

@@ -23,6 +23,12 @@ pub use settings::*;
 /// The manifest's file name in a recogniser's folder.
 pub const MANIFEST_FILE: &str = "manifest.toml";
 
+/// The photo in a recogniser's folder that it must read before an agent offers it. Optional.
+pub const SELF_TEST_PHOTO: &str = "self-test.jpg";
+
+/// The file with the texts that the result for [`SELF_TEST_PHOTO`] must contain, one on each line. Optional.
+pub const SELF_TEST_TEXTS: &str = "self-test.txt";
+
 /// The only format of manifests so far.
 pub const MANIFEST_FORMAT: u32 = 1;
 
@@ -271,6 +277,11 @@ impl Manifest {
     /// The recogniser's folder.
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// The path of the recogniser's [`SELF_TEST_PHOTO`], if it has one.
+    pub fn self_test_photo(&self) -> Option<PathBuf> {
+        Some(self.dir.join(SELF_TEST_PHOTO)).filter(|path| path.exists())
     }
 
     /// Reads every file, and checks that it has the sha256 given in the manifest.

@@ -28,7 +28,7 @@ use crate::link::Link;
 use crate::machine::NOOP;
 use crate::recognise::tree::kill_marked;
 use crate::results::ResultCopier;
-use crate::runner::{Runner, RunnerConfig};
+use crate::runner::{ProbeError, Runner, RunnerConfig};
 use crate::spool::SpoolError;
 
 /// AWS region in which buckets are assumed to be if nothing names the machine's region.
@@ -188,7 +188,7 @@ pub(super) fn open_galleries(
 }
 
 /// Loads the recognisers that `--recogniser` names, and fails if one does not load. Without that option, tries all
-/// installed ones and offers those that load.
+/// installed ones. Offers those that load and pass their self-test.
 pub(super) async fn start_recognisers(
     config: &Config,
     mark: String,
@@ -250,14 +250,14 @@ pub(super) async fn start_recognisers(
     }
     let (runner, failed) = Runner::probe(runner, manifests.into_values().collect()).await;
     for (name, why) in failed {
-        if asked.contains(&name) {
-            return Err(StartError::Recogniser { name, why });
-        }
-        alarms.raise(
-            &name,
-            "a recogniser does not load and is not offered",
-            &format!("{name}: {why}"),
-        );
+        let message = match why {
+            ProbeError::Load(why) if asked.contains(&name) => {
+                return Err(StartError::Recogniser { name, why });
+            }
+            ProbeError::Load(_) => "a recogniser does not load and is not offered",
+            ProbeError::SelfTest(_) => "a recogniser fails its self-test and is not offered",
+        };
+        alarms.raise(&name, message, &format!("{name}: {why}"));
     }
     Ok(runner)
 }

@@ -131,7 +131,7 @@ impl LoadedRecogniser {
             return Err(format!("--threads {}: give 1 to {MAX_THREADS}", args.threads));
         }
         let manifest = Manifest::load(&args.recogniser).map_err(|error| error.to_string())?;
-        let worker = match &manifest.settings {
+        let mut worker = match &manifest.settings {
             Settings::Noop => return Err("a recogniser of kind noop needs no process".into()),
             Settings::Command(settings) => {
                 manifest.verify_files().map_err(|error| error.to_string())?;
@@ -147,17 +147,17 @@ impl LoadedRecogniser {
             Settings::Classifier(settings) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = Classifier::load(&manifest, settings, &environment, args.threads)?;
-                Self::OnPixels(warm_up(loaded)?)
+                Self::on_pixels(loaded)
             }
             Settings::Shelf(settings, words) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = Shelf::load(&manifest, settings, words, &environment, args.threads)?;
-                Self::OnPixels(warm_up(loaded)?)
+                Self::on_pixels(loaded)
             }
             Settings::ShelfText(detector, reader) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = ShelfText::load(&manifest, detector, reader, &environment, args.threads)?;
-                Self::OnPixels(warm_up(loaded)?)
+                Self::on_pixels(loaded)
             }
             Settings::Detector(settings, words) => {
                 let environment = session::environment_on(args.gpu)?;
@@ -166,10 +166,23 @@ impl LoadedRecogniser {
                 };
                 let reader = words.as_ref().map(load).transpose()?;
                 let loaded = Detector::load(&manifest, settings, reader, &environment, args.threads)?;
-                Self::OnPixels(warm_up(loaded)?)
+                Self::on_pixels(loaded)
             }
         };
+        // The self-test shows a broken model too, and only a GPU's setup could make a photo miss its time limit.
+        if let Self::OnPixels(loaded) = &mut worker
+            && (args.gpu.is_some() || manifest.self_test_photo().is_none())
+        {
+            warm_up(&mut *loaded.recogniser)?;
+        }
         Ok((manifest, worker))
+    }
+
+    fn on_pixels(recogniser: impl Recogniser + 'static) -> Self {
+        Self::OnPixels(PixelRecogniser {
+            recogniser: Box::new(recogniser),
+            gallery: None,
+        })
     }
 
     fn answer(&mut self, request: &Request) -> Result<serde_json::Value, Failure> {
@@ -280,15 +293,11 @@ impl PixelRecogniser {
 
 /// Warms up the recogniser on a black photo. That way a broken model fails at startup, and the first real photo does
 /// not have to wait for one-time setup.
-fn warm_up(mut recogniser: impl Recogniser + 'static) -> Result<PixelRecogniser, String> {
+fn warm_up(recogniser: &mut dyn Recogniser) -> Result<(), String> {
     /// Width and height of the black photo used for warm-up, in pixels.
     const SIDE: u32 = 256;
     let tried = recogniser.recognise(&RgbImage::new(SIDE, SIDE), MAX_RESULT_BYTES);
-    tried.map_err(|failure| failure.message)?;
-    Ok(PixelRecogniser {
-        recogniser: Box::new(recogniser),
-        gallery: None,
-    })
+    tried.map(drop).map_err(|failure| failure.message)
 }
 
 /// Lowers the priority of this process. A recogniser uses all the CPU that it can get, and must not delay the agent or

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rebound_agent_protocol::manifest::{MANIFEST_FILE, Manifest};
+use rebound_agent_protocol::manifest::{MANIFEST_FILE, Manifest, SELF_TEST_PHOTO, SELF_TEST_TEXTS};
 use rebound_aws::chain;
 use sha2::{Digest as _, Sha256};
 
@@ -95,6 +95,12 @@ pub async fn run(args: &FetchArgs) -> Result<PathBuf, String> {
         )?;
     }
     write(&folder, "siglip-mean.bin", MEAN_PACK)?;
+    for name in [SELF_TEST_PHOTO, SELF_TEST_TEXTS] {
+        let path = shelf.dir().join(name);
+        if path.exists() {
+            write(&folder, name, &fs::read(&path).map_err(at(&path))?)?;
+        }
+    }
     // Agents skip a folder without a manifest, so it comes last.
     write(
         &folder,
