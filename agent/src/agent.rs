@@ -16,6 +16,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use rebound_alarms::Alarms;
 use rebound_proto::v1;
+use rebound_proto::v1::agent_message::Body;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
@@ -27,6 +28,7 @@ use crate::fetch::{Fetcher, Photo};
 use crate::galleries::{Galleries, SelectedGallery};
 use crate::imds::Notice;
 use crate::link::{Event, Link, Members};
+use crate::log_copy;
 use crate::machine::limits::NOTICE_MARGIN_US;
 use crate::machine::{self, Action, Counters, Failure, Input, Machine, NOOP, Now, TaskKey, Uri};
 use crate::noop::Noop;
@@ -145,6 +147,7 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
         link,
         heard,
         outgoing: None,
+        lines_sent: 0,
         inputs: VecDeque::new(),
         done,
         stops: BTreeMap::new(),
@@ -188,6 +191,8 @@ struct Agent {
     /// Is told of each message from a leader that has welcomed this agent.
     heard: Arc<Notify>,
     outgoing: Option<mpsc::Sender<v1::AgentMessage>>,
+    /// How many lines of the log the leader has got on this stream.
+    lines_sent: usize,
     /// Inputs for the state machine that the agent's loop produced itself, such as the end of an attempt with the
     /// built-in recogniser `noop`. The loop handles them before it waits for other events.
     inputs: VecDeque<Input>,
@@ -268,7 +273,7 @@ impl Agent {
     fn on_link_event(&mut self, event: Event) -> Input {
         match event {
             Event::Up(outgoing) => {
-                self.outgoing = Some(outgoing);
+                (self.outgoing, self.lines_sent) = (Some(outgoing), 0);
                 Input::Connected
             }
             Event::Message(message) => Input::Server(message),
@@ -399,6 +404,12 @@ impl Agent {
     }
 
     fn send(&mut self, message: v1::AgentMessage) {
+        // New lines of the log go first, because the leader reads nothing after a good-bye.
+        if matches!(message.body, Some(Body::Heartbeat(_) | Body::Leaving(_)))
+            && let Some(lines) = log_copy::unsent(&mut self.lines_sent)
+        {
+            self.send(lines);
+        }
         self.flush();
         let Some(outgoing) = &self.outgoing else { return };
         if let Err(mpsc::error::TrySendError::Full(_)) = outgoing.try_send(message) {

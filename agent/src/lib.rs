@@ -10,7 +10,7 @@
 //!   in S3
 //! - [`config`]: flags, environment variables and the TOML file · [`credentials`]: the machine's certificate
 //! - [`data_dir`]: the agent's own files · [`alarms`]: warnings that are repeated
-//! - [`bench`]: measures how fast a machine recognises photos
+//! - [`bench`]: measures how fast a machine recognises photos · [`log_copy`]: the log's last lines, for the leader
 
 pub mod address;
 pub mod agent;
@@ -22,6 +22,7 @@ pub mod fetch;
 pub mod galleries;
 pub mod imds;
 pub mod link;
+pub mod log_copy;
 pub mod machine;
 pub mod noop;
 pub mod recognise;

@@ -7,10 +7,12 @@ use clap::{Args, Parser, Subcommand};
 use rebound_agent::agent::StartError;
 use rebound_agent::bench::{self, BenchArgs};
 use rebound_agent::config::{LogFormat, Options};
+use rebound_agent::log_copy;
 use rebound_agent::recognise::siglip::install::{self, FetchArgs};
 use rebound_agent::recognise::{ChildArgs, child_main};
-use tracing::error;
+use tracing::{Level, error};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 
 /// Exit status for wrong arguments or settings.
 const USAGE: u8 = 2;
@@ -163,9 +165,11 @@ fn usage(problem: &str) -> ExitCode {
 fn start_log(filter: &str, format: LogFormat) -> Result<(), String> {
     let filter = rebound_alarms::log_filter(filter, "rebound_agent", &[]);
     let filter = EnvFilter::try_new(filter).map_err(|error| format!("--log: {error}"))?;
+    // Libraries may print requests and keys at the lower levels, so those stay on this machine.
+    let copy = (|| log_copy::Writer).with_max_level(Level::INFO);
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr);
+        .with_writer(std::io::stderr.and(copy));
     match format {
         LogFormat::Json => builder.json().init(),
         LogFormat::Text => builder.with_ansi(false).init(),

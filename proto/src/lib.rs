@@ -5,6 +5,7 @@
 pub mod agent;
 pub mod compression;
 pub mod limits;
+pub mod log_tail;
 mod upload;
 
 use bytes::Bytes;

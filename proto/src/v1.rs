@@ -1148,8 +1148,13 @@ pub struct JobSpec {
     /// or else `Policy.minute_micro_usd`. Capped at four times the default. Needs cluster version 7.
     #[prost(uint64, optional, tag = "12")]
     pub minute_micro_usd: ::core::option::Option<u64>,
+    /// True: the caller has not chosen `priority`, so a job with the label `visit` gets its environment's `visit_priority`.
+    /// Absent: true if `priority` is 0.
+    #[prost(bool, optional, tag = "13")]
+    pub priority_is_default: ::core::option::Option<bool>,
     /// When the whole job should be done. If the job is created open for more photos, `deadline_in_us` counts separately
     /// for each photo, from its arrival. The deadline is not a timeout for API calls.
+    /// A job with the label `visit` and no deadline gets its environment's `visit_deadline_us`.
     #[prost(oneof = "job_spec::Deadline", tags = "5, 6")]
     pub deadline: ::core::option::Option<job_spec::Deadline>,
 }
@@ -1157,6 +1162,7 @@ pub struct JobSpec {
 pub mod job_spec {
     /// When the whole job should be done. If the job is created open for more photos, `deadline_in_us` counts separately
     /// for each photo, from its arrival. The deadline is not a timeout for API calls.
+    /// A job with the label `visit` and no deadline gets its environment's `visit_deadline_us`.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Deadline {
         #[prost(uint64, tag = "5")]
@@ -1897,6 +1903,24 @@ pub struct ResumeWorkerRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResumeWorkerReply {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WorkerLogRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// A worker's id, or its name, which on EC2 is its machine's id. A name means the newest such worker that has a log.
+    #[prost(string, tag = "2")]
+    pub worker: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WorkerLogReply {
+    #[prost(uint64, tag = "1")]
+    pub worker: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The oldest first.
+    #[prost(string, repeated, tag = "3")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PingRequest {
     #[prost(uint64, tag = "1")]
@@ -2034,6 +2058,12 @@ pub struct SetEnvironmentRequest {
     /// The recogniser of visits that name none; empty: `shelf`. Needs cluster version 9.
     #[prost(string, optional, tag = "20")]
     pub recogniser: ::core::option::Option<::prost::alloc::string::String>,
+    /// The priority of visits' jobs that set none, 0 to 100. Needs cluster version 15.
+    #[prost(uint32, optional, tag = "21")]
+    pub visit_priority: ::core::option::Option<u32>,
+    /// The deadline of visits' jobs that set none; 0: they get none. Needs cluster version 15.
+    #[prost(uint64, optional, tag = "22")]
+    pub visit_deadline_us: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EnvironmentsReply {
@@ -2082,6 +2112,11 @@ pub struct Environment {
     /// The recogniser of visits that name none.
     #[prost(string, tag = "30")]
     pub recogniser: ::prost::alloc::string::String,
+    /// What the jobs of visits get unless they set their own. Absent from older servers. A deadline of 0 is none.
+    #[prost(uint32, optional, tag = "21")]
+    pub visit_priority: ::core::option::Option<u32>,
+    #[prost(uint64, optional, tag = "22")]
+    pub visit_deadline_us: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -3171,6 +3206,28 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("rebound.v1.Operator", "ResumeWorker"));
             self.inner.unary(req, path, codec).await
         }
+        /// The last lines of a worker's log, also after its machine has ended.
+        pub async fn worker_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WorkerLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::WorkerLogReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Operator/WorkerLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Operator", "WorkerLog"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Increments a replicated counter, to prove that the cluster accepts writes. The counter is in the reserved
         /// environment `_probe`. Callers who may see only their own environment use a counter in that environment instead.
         pub async fn ping(
@@ -3565,6 +3622,11 @@ pub mod operator_server {
             tonic::Response<super::ResumeWorkerReply>,
             tonic::Status,
         >;
+        /// The last lines of a worker's log, also after its machine has ended.
+        async fn worker_log(
+            &self,
+            request: tonic::Request<super::WorkerLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::WorkerLogReply>, tonic::Status>;
         /// Increments a replicated counter, to prove that the cluster accepts writes. The counter is in the reserved
         /// environment `_probe`. Callers who may see only their own environment use a counter in that environment instead.
         async fn ping(
@@ -3946,6 +4008,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResumeWorkerSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Operator/WorkerLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct WorkerLogSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::WorkerLogRequest>
+                    for WorkerLogSvc<T> {
+                        type Response = super::WorkerLogReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WorkerLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::worker_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WorkerLogSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4669,7 +4776,7 @@ pub mod operator_server {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AgentMessage {
-    #[prost(oneof = "agent_message::Body", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "agent_message::Body", tags = "1, 2, 3, 4, 5, 6")]
     pub body: ::core::option::Option<agent_message::Body>,
 }
 /// Nested message and enum types in `AgentMessage`.
@@ -4687,7 +4794,15 @@ pub mod agent_message {
         Leaving(super::Leaving),
         #[prost(message, tag = "5")]
         Noticed(super::Noticed),
+        #[prost(message, tag = "6")]
+        Log(super::LogLines),
     }
+}
+/// New lines of the agent's log. Each stream begins with all lines that the agent still has. Older servers ignore them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogLines {
+    #[prost(string, repeated, tag = "1")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The agent got an interruption notice: the cloud will take its machine back. The agent sends `Leaving` next.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

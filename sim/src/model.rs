@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::command::{Command, Deadline, Entry, Join, Open, SetQuota, TaskResults};
 use rebound_core::event::Cause;
-use rebound_core::limits::{JOB_BYTES, PHOTO_BYTES, REASSIGNMENTS_MAX};
+use rebound_core::limits::{JOB_BYTES, PHOTO_BYTES, REASSIGNMENTS_MAX, VISIT_DEADLINE};
 use rebound_core::plan::Reassign;
 use rebound_core::records::Photos;
 use rebound_core::state::Phase;
@@ -88,6 +88,8 @@ pub struct Model {
     settings: Settings,
     /// Limits of individual environments; 0 means that the cluster's setting applies.
     own: BTreeMap<String, Quota>,
+    /// The visit deadlines that environments have set, in µs.
+    visit_deadlines: BTreeMap<String, u64>,
     lasts: BTreeMap<JobId, DeadlineRule>,
     /// Until when the new photos of each environment wait for the end of a sleep.
     holds: BTreeMap<String, Option<Time>>,
@@ -227,7 +229,11 @@ impl Model {
         let close_at = Time(self.clock.now.0 + self.settings.open_for);
         self.close_at.insert(job, close_at);
         let hold = self.holds.get(environment).copied().flatten();
-        let lasts = match open.deadline {
+        let deadline = match *self.visit_deadlines.get(environment).unwrap_or(&VISIT_DEADLINE) {
+            us if us > 0 && open.inherit.deadline => Deadline::In(us),
+            _ => open.deadline,
+        };
+        let lasts = match deadline {
             Deadline::In(us) if !open.close => DeadlineRule::For(us, hold),
             other => DeadlineRule::To(other.after_hold(self.clock.now, hold)),
         };
@@ -251,6 +257,8 @@ impl Model {
         own.waiting = change.max_waiting.unwrap_or(own.waiting);
         own.jobs = change.max_jobs.unwrap_or(own.jobs);
         own.assigned = change.max_assigned.unwrap_or(own.assigned);
+        self.visit_deadlines
+            .extend(change.visit_deadline.map(|us| (change.name.clone(), us)));
     }
 
     fn quota(&self, environment: &str) -> Quota {

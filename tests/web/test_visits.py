@@ -240,3 +240,20 @@ def test_the_description_has_the_reports_schema(cluster: Cluster) -> None:
     schemas = ok(cluster.client(None).get("/v1/openapi.json"))["components"]["schemas"]
     assert schemas["Report"]["properties"]["actions"]["items"] == {"$ref": "#/components/schemas/ReportAction"}
     assert "#/$defs/" not in json.dumps(schemas)
+
+
+def test_each_door_gives_a_visit_the_terms_of_its_environment(cluster: Cluster, environment: str) -> None:
+    client = shop(cluster, environment)
+    cluster.run("operator", "environment", "set", environment, "--visit-priority", "80", "--visit-deadline", "2m")
+    open_visit(client, "v")
+    add_photo(cluster, client, "v", "p")
+    url = cluster.photos.add(b"photo")
+    job = {"recogniser": "digest", "photos": [url], "labels": {"visit": "v"}}
+    ok(client.post("/v1/jobs", json=job))
+    ok(client.post("/v1/jobs", json={**job, "priority": 0}))
+    submit = ["--in-environment", environment, "submit", url, "--recogniser", "digest", "--visit", "v"]
+    cluster.run(*submit)
+    cluster.run(*submit, "--priority", "50")
+    jobs = ok(client.get("/v1/jobs"))["jobs"]
+    assert sorted(found["priority"] for found in jobs) == [0, 50, 80, 80, 80]
+    assert all(found["deadline_at"] for found in jobs)

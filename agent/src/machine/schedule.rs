@@ -120,8 +120,7 @@ impl Machine {
             let failure = self.cannot_run(spec);
             let max = self.work.slots.len() * self.prefetch_per_slot(spec);
             while self.work.runs[run].fetched < self.work.runs[run].states.len() {
-                let ahead = self.work.count(&[TaskState::Fetching, TaskState::Ready]);
-                if ahead >= max || !self.has_room() {
+                if !self.may_fetch(run, max) || !self.has_room() {
                     return;
                 }
                 let at = self.work.runs[run].fetched;
@@ -136,6 +135,20 @@ impl Machine {
                 out.push(Action::Fetch { task, uri });
             }
         }
+    }
+
+    /// True if fewer than `max` photos are fetched ahead. Those of older runs that this run has overtaken do not count:
+    /// they would start first, because only they are there.
+    fn may_fetch(&self, run: usize, max: usize) -> bool {
+        const AHEAD: [TaskState; 2] = [TaskState::Fetching, TaskState::Ready];
+        let (ahead, runs) = (self.work.count(&AHEAD), &self.work.runs[run..]);
+        let overtaken = runs
+            .iter()
+            .filter(|other| other.fence < runs[0].fence)
+            .flat_map(|other| &other.states[other.begun..other.fetched])
+            .filter(|state| AHEAD.contains(state));
+        ahead < self.work.slots.len() * MAX_PREFETCH_PER_SLOT
+            && (ahead < max || ahead - overtaken.count() < max)
     }
 
     /// How many photos to fetch ahead per slot, so that the next photo is there when a slot becomes free.

@@ -18,16 +18,13 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::limits::JOBS_AT_ONCE;
 use rebound_console::output::{clean, counted, parse_duration, time, time_opt, to_the_second};
 use rebound_console::wait;
-use rebound_core::limits::{KEY_BYTES_MAX, PRIORITY_MAX, TASKS_PER_JOB_MAX};
+use rebound_core::limits::{KEY_BYTES_MAX, PRIORITY_DEFAULT, PRIORITY_MAX, TASKS_PER_JOB_MAX};
 use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{JobSpec, Label};
 use serde::Serialize;
 
 use super::job::jobs_table;
 use crate::spec::{self, JobFile, ValueError};
-
-/// Priority of a job that sets none.
-const PRIORITY_DEFAULT: u32 = 50;
 
 /// Options of `rebound submit`.
 #[derive(Debug, Args)]
@@ -71,7 +68,7 @@ pub struct JobArgs {
     /// [default: as the buying policy says]
     #[arg(long, value_name = "USD", allow_hyphen_values = true)]
     minute_usd: Option<String>,
-    /// The job's priority: 0 to 100, higher first [default: 50]
+    /// The job's priority: 0 to 100, higher first [default: 50, or the environment's visit priority for a visit]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=PRIORITY_MAX as i64))]
     priority: Option<u32>,
     /// Makes retries safe: submitting the same photos again with the same key returns the same job
@@ -198,11 +195,13 @@ fn merge_options(
         labels.push(label.clone());
     }
     visit::add_local_date(&mut labels);
+    let priority = args.priority.or(file.priority);
     let spec = JobSpec {
         name: name.unwrap_or_else(|| "photos".into()),
         recogniser,
         resources: file.resources,
-        priority: args.priority.or(file.priority).unwrap_or(PRIORITY_DEFAULT),
+        priority: priority.unwrap_or(PRIORITY_DEFAULT.into()),
+        priority_is_default: Some(priority.is_none()),
         deadline,
         photo_timeout_us: file.photo_timeout_us.unwrap_or(0),
         max_attempts: file.max_attempts.unwrap_or(0),

@@ -1,4 +1,4 @@
-//! `rebound worker`: lists, shows, explains, drains and revokes workers, and manages their invitations.
+//! `rebound worker`: lists, shows, explains, drains and revokes workers, prints their logs, and manages their invitations.
 
 use std::time::Duration;
 
@@ -32,6 +32,11 @@ pub enum WorkerCommand {
     /// Explain why a worker exists: its machine, the launch that bought it, and the decisions about it
     Explain {
         /// The worker's id or name
+        worker: String,
+    },
+    /// Print the last lines of a worker's log, also after its machine has ended
+    Logs {
+        /// The worker's id or name, or its machine's id
         worker: String,
     },
     /// Let a worker finish its running tasks and give it no new ones; then it ends. `resume` takes this back
@@ -88,6 +93,7 @@ pub async fn run(ctx: &mut Context, command: WorkerCommand) -> Result<Exit, Fail
             let view = find(ctx, &worker).await?;
             super::why::worker(ctx, &view).await
         }
+        WorkerCommand::Logs { worker } => logs(ctx, &worker).await,
         WorkerCommand::Drain { worker } => drain(ctx, &worker).await,
         WorkerCommand::Resume { worker } => resume(ctx, &worker).await,
         WorkerCommand::Revoke { name } => revoke(ctx, &name).await,
@@ -164,6 +170,31 @@ async fn find(ctx: &mut Context, worker: &str) -> Result<WorkerView, Failure> {
         .rev()
         .find(|view| view.worker.to_string() == worker || view.name == worker);
     found.ok_or_else(|| no_worker(worker))
+}
+
+async fn logs(ctx: &mut Context, worker: &str) -> Result<Exit, Failure> {
+    let log = match ctx.client().worker_log(worker).await {
+        Err(ClientError::NotFound { .. }) => {
+            let (why, machine) = match find(ctx, worker).await {
+                Ok(view) => ("its agent has sent none, or it is no longer kept", view.name),
+                Err(failure) if failure.exit == Exit::NotFound => {
+                    ("it never joined, or ended long ago", worker.to_owned())
+                }
+                Err(failure) => return Err(failure),
+            };
+            return Err(Failure::not_found(format!(
+                "no log of worker {worker}: {why}. On EC2, try `aws ec2 get-console-output --latest --output text \
+                 --instance-id {machine}`; elsewhere, `journalctl -u rebound-agent` on its machine"
+            )));
+        }
+        log => log?,
+    };
+    let answer = serde_json::json!({ "worker": log.worker, "name": log.name, "lines": log.lines });
+    ctx.out.one(&answer, |out, _| {
+        let mut lines = log.lines.iter();
+        lines.try_for_each(|line| out.line(&rebound_console::output::clean(line)))
+    })?;
+    Ok(Exit::Ok)
 }
 
 async fn drain(ctx: &mut Context, worker: &str) -> Result<Exit, Failure> {

@@ -124,6 +124,10 @@ impl Operator for Service {
         .await
     }
 
+    async fn worker_log(&self, _: Request<WorkerLogRequest>) -> Answer<WorkerLogReply> {
+        Err(tonic::Status::unimplemented("not of this test"))
+    }
+
     async fn members(&self, _: Request<MembersRequest>) -> Answer<MembersReply> {
         Err(tonic::Status::unimplemented("not of this test"))
     }

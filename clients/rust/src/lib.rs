@@ -63,8 +63,8 @@ use rebound_proto::v1::{
     FinalizeRequest, GetRequest, Job, JobReply, ListReply, ListRequest, MembersReply, MembersRequest,
     OpenReply, OpenRequest, PingReply, PingRequest, ResumeWorkerReply, ResumeWorkerRequest,
     SetEnvironmentRequest, Setting, SettingChange, SettingsRequest, StatusReply, StatusRequest, TaskReply,
-    TaskRequest, TransferLeaderReply, TransferLeaderRequest, WatchRequest, Worker, WorkersReply,
-    WorkersRequest, jobs_client::JobsClient, operator_client::OperatorClient,
+    TaskRequest, TransferLeaderReply, TransferLeaderRequest, WatchRequest, Worker, WorkerLogReply,
+    WorkerLogRequest, WorkersReply, WorkersRequest, jobs_client::JobsClient, operator_client::OperatorClient,
 };
 use rebound_proto::{ACTOR_KEY, AGE_KEY, ENVIRONMENT_KEY, INDEX_KEY, STALE_KEY};
 use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
@@ -358,6 +358,18 @@ impl Client {
         };
         self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).resume_worker(r).await
+        })
+        .await
+    }
+
+    /// The last lines of a worker's log. Pass the worker's id or name.
+    pub async fn worker_log(&self, worker: &str) -> Result<WorkerLogReply, ClientError> {
+        let make = |timeout_us| WorkerLogRequest {
+            timeout_us,
+            worker: worker.to_owned(),
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            operator(c).worker_log(r).await
         })
         .await
     }

@@ -274,6 +274,7 @@ pub fn retry_spec(old: &v1::Job) -> v1::JobSpec {
     spec.deadline = spec
         .deadline
         .map(|_| v1::job_spec::Deadline::DeadlineInUs(time_us));
+    spec.priority_is_default = Some(false);
     let link = retry_label(old.id);
     spec.labels.retain(|label| label.key != link.key);
     spec.labels.push(link);

@@ -73,6 +73,10 @@ pub struct EnvironmentView {
     pub photos: Vec<String>,
     /// The recogniser of visits that name none; empty from older servers.
     pub recogniser: String,
+    /// The priority of visits' photos; `None` from older servers.
+    pub visit_priority: Option<u32>,
+    /// The deadline of visits' photos; `None`: they get none.
+    pub visit_deadline_ms: Option<u64>,
 }
 
 impl From<Environment> for EnvironmentView {
@@ -94,6 +98,8 @@ impl From<Environment> for EnvironmentView {
             deleted: one.deleted,
             photos: one.photos,
             recogniser: one.recogniser,
+            visit_priority: one.visit_priority,
+            visit_deadline_ms: one.visit_deadline_us.filter(|us| *us > 0).map(|us| us / 1_000),
         }
     }
 }

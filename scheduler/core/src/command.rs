@@ -26,11 +26,13 @@ mod deadline;
 mod plan;
 mod scale;
 mod stored_spec;
+mod visit_terms;
 
 pub use deadline::Deadline;
 pub use plan::{Assign, AssignReason, Plan, Reassign};
 pub use scale::*;
 use stored_spec::StoredSpec;
+pub use visit_terms::{Inherit, VisitTerms};
 
 /// The oldest cluster version. Every build can read entries with this version.
 pub const ENTRY_VERSION: u16 = crate::version::FIRST;
@@ -435,6 +437,12 @@ pub struct SetQuota {
     /// The recogniser of visits that name none; empty: the default.
     #[serde(with = "Added::<9, 50>")]
     pub recogniser: Option<String>,
+    /// See [`VisitTerms::priority`].
+    #[serde(with = "Added::<15, 31>")]
+    pub visit_priority: Option<u8>,
+    /// See [`VisitTerms::deadline`].
+    #[serde(with = "Added::<15, 32>")]
+    pub visit_deadline: Option<u64>,
 }
 
 impl SetQuota {
@@ -466,6 +474,9 @@ pub struct Open {
     /// Set if the job's only photo has the client's own id in a visit. The id then makes the request safe to repeat.
     #[serde(with = "Added::<9, 30>")]
     pub photo: Option<Box<NewPhoto>>,
+    /// What the job takes from its environment's [`VisitTerms`].
+    #[serde(with = "Added::<15, 30>")]
+    pub inherit: Inherit,
 }
 
 /// What runs a photo, and how. Equal specs of an environment are stored once for all its jobs.

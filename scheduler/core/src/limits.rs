@@ -92,6 +92,12 @@ pub const KEY_BYTES_MAX: usize = 256;
 pub const LABELS_MAX: usize = 16;
 /// Highest priority of a job.
 pub const PRIORITY_MAX: u32 = 100;
+/// Priority of a job that sets none on the command line.
+pub const PRIORITY_DEFAULT: u8 = 50;
+/// Priority of a visit's photos, unless their environment or their caller sets another. `apply` depends on it.
+pub const VISIT_PRIORITY: u8 = 70;
+/// Deadline of a visit's photos in µs, unless their environment or their caller sets another. `apply` depends on it.
+pub const VISIT_DEADLINE: u64 = 5 * 60 * SECOND;
 /// Maximum number of attempts at one photo that a job's spec may ask for.
 pub const ATTEMPTS_MAX: u32 = 10;
 /// Longest time limit of one photo, in µs.

@@ -160,6 +160,12 @@ pub fn quota(change: &SetQuota) -> Result<(), CommandError> {
             "places in one request",
         ));
     }
+    if change.visit_priority.map(u32::from) > Some(PRIORITY_MAX) {
+        return Err(invalid("visit_priority", format!("must be 0 to {PRIORITY_MAX}")));
+    }
+    if change.visit_deadline > Some(DEADLINE_MAX) {
+        return Err(invalid("visit_deadline", "is more than 366 days"));
+    }
     match change.weight {
         Some(weight) if !(1..=WEIGHT_MAX).contains(&weight) => {
             Err(invalid("weight", format!("must be 1 to {WEIGHT_MAX}")))

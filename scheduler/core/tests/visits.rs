@@ -1,16 +1,18 @@
 //! Jobs of visits, through simulated servers.
 
-use rebound_core::command::SetQuota;
-use rebound_core::limits::{TICK, VISIT_IDLE};
+use rebound_core::codec::client;
+use rebound_core::command::{Deadline, SetQuota};
+use rebound_core::limits::{TICK, VISIT_DEADLINE, VISIT_IDLE, VISIT_PRIORITY};
 use rebound_core::query::{VisitView, WatchVisit};
 use rebound_core::replica::Request;
-use rebound_core::reply::Reply;
+use rebound_core::reply::{Reply, RequestError};
 use rebound_core::state::visits::{OpenVisit, TODAY_LABEL, VISIT_LABEL, VisitCommand, VisitState};
 use rebound_core::types::{RequestId, SECOND};
-use rebound_core::version::{VISITS, WEB};
+use rebound_core::version::{HEALTH, VISITS, WEB};
 use rebound_core::write::Write as _;
+use rebound_proto::v1;
 
-use crate::limits::{ask, ask_as, job, taken};
+use crate::limits::{ask, ask_as, job, seat, taken};
 use crate::places::stage_at;
 use crate::stage::Stage;
 
@@ -104,4 +106,85 @@ fn a_submit_can_be_repeated_whatever_the_clients_clock_shows() {
         });
         assert_eq!(repeated, [false, true, true], "version {version}");
     }
+}
+
+/// Submits a photo of a visit as a client does. Returns its job's priority, and the µs to its deadline.
+fn terms(stage: &mut Stage, key: &'static str, adjust: impl FnOnce(&mut v1::JobSpec)) -> (u8, Option<u64>) {
+    let mut spec = v1::JobSpec {
+        recogniser: "noop".into(),
+        labels: vec![v1::Label {
+            key: VISIT_LABEL.into(),
+            value: "monday".into(),
+        }],
+        ..Default::default()
+    };
+    adjust(&mut spec);
+    let request = v1::OpenRequest {
+        idempotency_key: key.into(),
+        spec: Some(spec),
+        photos: vec![v1::Photo {
+            uri: "s3://shelf/1.jpg".into(),
+        }],
+        close: true,
+        ..Default::default()
+    };
+    let Reply::Opened { job, .. } = taken(ask(stage, client::open(request).unwrap().0.into_request())) else {
+        panic!("no job was opened");
+    };
+    let leader = stage.replica(stage.leader().unwrap()).unwrap();
+    let (_, job) = leader.state().jobs.get(job).unwrap();
+    (job.priority, job.deadline.map(|due| due.0 - job.opened.0))
+}
+
+#[test]
+fn a_visit_inherits_what_its_caller_has_not_chosen() {
+    let (stage, due) = (&mut stage_at(HEALTH), Some(VISIT_DEADLINE));
+    assert_eq!(terms(stage, "", |_| {}), (VISIT_PRIORITY, due));
+    assert_eq!(terms(stage, "", |spec| spec.priority = 10), (10, due));
+    assert_eq!(
+        terms(stage, "", |spec| spec.priority_is_default = Some(false)),
+        (0, due)
+    );
+    let own = Some(v1::job_spec::Deadline::DeadlineInUs(SECOND));
+    assert_eq!(
+        terms(stage, "", |spec| spec.deadline = own),
+        (VISIT_PRIORITY, Some(SECOND))
+    );
+    assert_eq!(terms(stage, "", |spec| spec.labels.clear()), (0, None));
+    assert_eq!(terms(&mut stage_at(HEALTH - 1), "", |_| {}), (0, None));
+}
+
+#[test]
+fn a_submit_can_be_repeated_after_the_terms_of_visits_have_changed() {
+    let stage = &mut stage_at(HEALTH);
+    let first = terms(stage, "a", |_| {});
+    let change = |priority| SetQuota {
+        name: "default".into(),
+        visit_priority: Some(priority),
+        visit_deadline: Some(0),
+        ..SetQuota::default()
+    };
+    assert!(ask(stage, change(101).into_request()).is_err());
+    taken(ask(stage, change(90).into_request()));
+    assert_eq!(terms(stage, "a", |_| {}), first);
+    assert_eq!(
+        terms(stage, "a", |spec| spec.priority_is_default = Some(false)),
+        first
+    );
+    assert_eq!(terms(stage, "b", |_| {}), (90, None));
+}
+
+#[test]
+fn overload_refuses_no_photo_for_the_deadline_that_it_inherits() {
+    let stage = &mut stage_at(HEALTH);
+    let leader = stage.leader().unwrap();
+    seat(stage, leader, 1);
+    stage.workers.get_mut("w").unwrap().measured = (1_000, 0, 60 * SECOND);
+    for _ in 0..10 {
+        taken(ask(stage, job(|open| open.priority = 100)));
+    }
+    stage.advance(2 * SECOND);
+    let own = job(|open| (open.priority, open.deadline) = (VISIT_PRIORITY, Deadline::In(VISIT_DEADLINE)));
+    assert!(matches!(ask(stage, own), Err(RequestError::Overloaded { .. })));
+    assert_eq!(terms(stage, "", |_| {}), (VISIT_PRIORITY, Some(VISIT_DEADLINE)));
 }

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rebound_core::command::{Deadline, Open, Spec};
+use rebound_core::command::{Deadline, Inherit, Open, Spec};
 use rebound_core::query::GetPhotos;
 use rebound_core::records::Photos;
 use rebound_core::replica::Request;
@@ -43,6 +43,8 @@ pub struct Rules {
     pub priority: u8,
     /// Deadline of each photo, counted from when the photo was added to its visit's job.
     pub deadline: Deadline,
+    /// Which of these two the environment's settings for visits replace.
+    pub inherit: Inherit,
     /// The recogniser that processes the photos, and its settings.
     pub spec: Spec,
     /// The pattern that extracts the store and the visit from a folder's path, for reports.

@@ -172,6 +172,7 @@ mod tests {
         let rules = Rules {
             idle: 20 * SECOND,
             priority: 0,
+            inherit: Default::default(),
             deadline: Deadline::None,
             spec: Spec::default(),
             names: "visits/{visit}".parse().expect("a pattern"),

@@ -30,6 +30,7 @@ fn rules() -> Rules {
     Rules {
         idle: 20 * SECOND,
         priority: 50,
+        inherit: Default::default(),
         deadline: Deadline::In(60 * SECOND),
         spec: Spec {
             recogniser: "noop".into(),

@@ -18,6 +18,7 @@ pub mod operator;
 pub mod pauses;
 pub mod peers;
 pub mod webhooks;
+pub mod worker_logs;
 
 mod call;
 mod context;

@@ -39,6 +39,7 @@ calls! {
     "Operator/Workers", OVERVIEW => workers(v1::WorkersRequest) -> v1::WorkersReply;
     "Operator/DrainWorker", ADMIN => drain_worker(v1::DrainWorkerRequest) -> v1::DrainWorkerReply;
     "Operator/ResumeWorker", ADMIN => resume_worker(v1::ResumeWorkerRequest) -> v1::ResumeWorkerReply;
+    "Operator/WorkerLog", ADMIN => worker_log(v1::WorkerLogRequest) -> v1::WorkerLogReply;
     "Operator/AcceptClock", ADMIN => accept_clock(v1::AcceptClockRequest) -> v1::AcceptClockReply;
     "Operator/Environments", OVERVIEW => environments(v1::EnvironmentsRequest) -> v1::EnvironmentsReply;
     "Operator/SetEnvironment", ADMIN => set_environment(v1::SetEnvironmentRequest) -> v1::EnvironmentsReply;
@@ -193,6 +194,14 @@ async fn resume_worker(
         .write(call, request.timeout_us, Resume { worker, name })
         .await?;
     Ok(v1::ResumeWorkerReply {})
+}
+
+async fn worker_log(
+    service: &Service,
+    _: &CallContext,
+    request: v1::WorkerLogRequest,
+) -> Result<v1::WorkerLogReply, ApiError> {
+    service.worker_logs.get(&request.worker).await
 }
 
 async fn accept_clock(

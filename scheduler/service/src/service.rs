@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join3;
+use futures_util::future::join4;
 use rebound_core::command::AuditedCall;
 use rebound_core::query::{Freshness, Query};
 use rebound_core::reply::RequestError;
@@ -25,6 +25,7 @@ use crate::identity::Identities;
 use crate::inventory::Inventories;
 use crate::map::LiveMap;
 use crate::webhooks::Webhooks;
+use crate::worker_logs::WorkerLogs;
 
 /// Maximum number of concurrent downloads of backups and flight recordings together. Each backup pins old data on the
 /// disk.
@@ -42,6 +43,7 @@ pub struct Service {
     pub webhooks: Webhooks,
     pub daily: Daily,
     pub inventories: Inventories,
+    pub worker_logs: Arc<WorkerLogs>,
     pub(crate) map: Arc<LiveMap>,
     /// Verifies that each joining agent runs on the machine that it names. `None`: no verification.
     pub(crate) identities: Option<Identities>,
@@ -69,6 +71,7 @@ impl Service {
         Service {
             map: Arc::new(LiveMap::new(backend.node.clone())),
             inventories: Inventories::new(documents.clone(), backend.files.clone(), backend.account),
+            worker_logs: Arc::new(WorkerLogs::new(documents.clone(), backend.files.clone())),
             node: backend.node,
             host: backend.host,
             rolling: backend.rolling,
@@ -84,11 +87,17 @@ impl Service {
         }
     }
 
-    /// Makes the daily reports, keeps a copy of the inventory each day, and warns of damaged documents. This server must
-    /// lead. `clock_rate` is the speed of the cluster's clock.
+    /// Makes the daily reports, keeps a copy of the inventory each day, stores workers' logs, and warns of damaged
+    /// documents. This server must lead. `clock_rate` is the speed of the cluster's clock.
     pub async fn lead(&self, clock_rate: u64) {
         let (daily, copies, documents) = (&self.daily, &self.inventories, &self.documents);
-        join3(daily.lead(), copies.lead(clock_rate), documents.watch_damage()).await;
+        join4(
+            self.worker_logs.lead(),
+            daily.lead(),
+            copies.lead(clock_rate),
+            documents.watch_damage(),
+        )
+        .await;
     }
 
     /// Takes and keeps the samples of the live map. Runs until the node has ended, which drops the sender of `leader`.

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use rebound_core::command::{Deadline, Open, Spec};
+use rebound_core::command::{Deadline, Inherit, Open, Spec};
 use rebound_core::limits::DEADLINE_MAX;
 use rebound_core::policy::is_region;
 use rebound_core::records::Photos;
@@ -39,12 +39,14 @@ pub struct QueueConfig {
     pub environment: String,
     /// The recogniser that processes the photos.
     pub recogniser: String,
-    /// Priority of the jobs made from this queue's photos: 0 to 100, higher first.
-    #[serde(default)]
-    pub priority: u8,
-    /// Deadline of each photo, in seconds after the photo was added to its visit's job; 0 means no deadline.
-    #[serde(default)]
-    pub deadline_s: u64,
+    /// Priority of the jobs made from this queue's photos: 0 to 100, higher first. Without it, the environment's visit
+    /// priority applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u8>,
+    /// Deadline of each photo, in seconds after the photo was added to its visit's job; 0 means no deadline. Without
+    /// it, the environment's visit deadline applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_s: Option<u64>,
     /// A visit with photos counts as complete after this many seconds without a message about it.
     #[serde(default = "idle_s")]
     pub idle_s: u64,
@@ -84,8 +86,12 @@ impl QueueConfig {
     pub fn rules(&self) -> Rules {
         Rules {
             idle: self.idle_s * SECOND,
-            priority: self.priority,
-            deadline: match self.deadline_s {
+            inherit: Inherit {
+                priority: self.priority.is_none(),
+                deadline: self.deadline_s.is_none(),
+            },
+            priority: self.priority.unwrap_or(0),
+            deadline: match self.deadline_s.unwrap_or(0) {
                 0 => Deadline::None,
                 seconds => Deadline::In(seconds * SECOND),
             },
@@ -121,7 +127,7 @@ impl QueueConfig {
         if !(1..=IDLE_S_MAX).contains(&self.idle_s) {
             return fault("idle_s", &format!("must be 1 to {IDLE_S_MAX}"));
         }
-        if self.deadline_s > DEADLINE_MAX / SECOND {
+        if self.deadline_s > Some(DEADLINE_MAX / SECOND) {
             return fault("deadline_s", &format!("must be 0 to {}", DEADLINE_MAX / SECOND));
         }
         if self.marker.contains(['/', '.']) {
@@ -155,7 +161,7 @@ impl QueueConfig {
             spec: rules.spec,
             photos: Photos::default(),
             close: false,
-            photo: None,
+            ..Open::default()
         };
         let Err(wrong) = validate::open(&job, Time(0), false) else {
             return Ok(());
@@ -211,6 +217,20 @@ mod tests {
         ] {
             let (named, why) = queue(more).expect_err(more);
             assert_eq!(named, format!("queue[0].{field}"), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_queue_inherits_what_it_does_not_set() {
+        for (more, priority, deadline) in [
+            ("", true, true),
+            ("priority = 0", false, true),
+            ("deadline_s = 0", true, false),
+        ] {
+            let text =
+                format!("url = \"https://a/b\"\nregion = \"eu-west-1\"\nrecogniser = \"noop\"\n{more}");
+            let queue: QueueConfig = toml::from_str(&text).expect("it is TOML");
+            assert_eq!(queue.rules().inherit, Inherit { priority, deadline }, "{more}");
         }
     }
 

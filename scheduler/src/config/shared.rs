@@ -7,7 +7,7 @@ use rebound_proto::v1;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use super::{Config, PlaceConfig};
+use super::{Config, PlaceConfig, QueueConfig};
 
 impl Config {
     /// A digest of each such setting. Reads small files, so it blocks.
@@ -37,7 +37,14 @@ impl Config {
             .to_string()
         };
         let places: BTreeSet<String> = backups.place.iter().map(place).collect();
-        let queues: BTreeSet<String> = self.queue.iter().map(|one| json!(one).to_string()).collect();
+        // Earlier builds have 0 for what is not set.
+        let queue = |queue: &QueueConfig| {
+            let mut queue = queue.clone();
+            queue.priority.get_or_insert(0);
+            queue.deadline_s.get_or_insert(0);
+            json!(queue).to_string()
+        };
+        let queues: BTreeSet<String> = self.queue.iter().map(queue).collect();
         let values = [
             ("backups.place", json!(places)),
             ("backups.key", json!(lines(&backups.key))),

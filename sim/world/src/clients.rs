@@ -188,7 +188,7 @@ impl Client {
                 Photos::default()
             },
             close: self.at_once,
-            photo: None,
+            ..Open::default()
         }
     }
 

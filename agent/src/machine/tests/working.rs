@@ -280,3 +280,28 @@ fn a_long_result_is_compressed_only_for_a_cluster_that_accepts_that() {
         assert_eq!((attempt.compressed, &attempt.output), (compressed, &stored));
     }
 }
+
+#[test]
+fn a_run_that_overtakes_is_fetched_at_once_and_gets_the_next_slot() {
+    let mut agent = Agent::joined(1);
+    agent.input(desired(
+        5,
+        10,
+        vec![run(1, 0, 2, 9, 2)],
+        vec![spec(2, "shelf", 1000)],
+    ));
+    agent.fetched(key(1, 0, 9));
+    agent.fetched(key(1, 1, 9));
+    let runs = vec![run(2, 0, 2, 11, 2), again(1, 0, 2, 9, 2)];
+    agent.does(desired(5, 11, runs, vec![]), &["fetch 2/0@11"]);
+    agent.fetched(key(2, 0, 11));
+    assert_eq!(
+        agent.finished(key(1, 0, 9)),
+        [
+            "spool 1/0@9 ok",
+            "start 2/0@11 in 0",
+            "fetch 2/1@11",
+            "report 1/0@9"
+        ]
+    );
+}

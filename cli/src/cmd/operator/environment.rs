@@ -1,11 +1,14 @@
 //! `rebound operator environment`: each environment's share of the workers, its limits, and the places of its photos.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use rebound_api::settings::EnvironmentView;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, clean};
-use rebound_core::limits::WEIGHT_MAX;
+use rebound_console::output::{Align, Table, clean, duration, parse_duration};
+use rebound_core::limits::{PRIORITY_MAX, WEIGHT_MAX};
+use rebound_core::types::micros;
 use rebound_proto::v1::SetEnvironmentRequest;
 
 /// The subcommands of `rebound operator environment`.
@@ -45,6 +48,13 @@ pub struct SetArgs {
     /// The recogniser of visits that name none; at first `shelf`
     #[arg(long, value_name = "NAME")]
     recogniser: Option<String>,
+    /// The priority of visits' photos that set none; at first 70. Above 50 they also go before other environments' bulk
+    /// work
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=i64::from(PRIORITY_MAX)))]
+    visit_priority: Option<u32>,
+    /// The deadline of visits' photos that set none; at first 5m. With 0s they get none
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    visit_deadline: Option<Duration>,
 }
 
 /// Runs a `rebound operator environment` command.
@@ -63,12 +73,20 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
                 add_photos: args.photos,
                 remove_photos: args.remove_photos,
                 recogniser: args.recogniser,
+                visit_priority: args.visit_priority,
+                visit_deadline_us: args.visit_deadline.map(micros),
             };
             let limits = [change.max_waiting, change.max_jobs, change.max_given];
             let has_places = !change.add_photos.is_empty() || !change.remove_photos.is_empty();
-            if change.weight.is_none() && limits == [None; 3] && !has_places && change.recogniser.is_none() {
+            let has_terms = change.visit_priority.is_some() || change.visit_deadline_us.is_some();
+            if change.weight.is_none()
+                && !has_terms
+                && limits == [None; 3]
+                && !has_places
+                && change.recogniser.is_none()
+            {
                 return Err(Failure::usage(
-                    "nothing to change; name --weight, --max-waiting, --max-jobs, --max-given, --photos, --remove-photos or --recogniser",
+                    "nothing to change; name --weight, --max-waiting, --max-jobs, --max-given, --photos, --remove-photos, --recogniser, --visit-priority or --visit-deadline",
                 ));
             }
             let (name, adds) = (change.name.clone(), !change.add_photos.is_empty());
@@ -83,6 +101,11 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
             if names_recogniser && all.iter().any(|one| one.recogniser.is_empty()) {
                 return Err(Failure::failed(
                     "the leader's build knows no recognisers of environments; upgrade the servers",
+                ));
+            }
+            if has_terms && all.iter().any(|environment| environment.visit_priority.is_none()) {
+                return Err(Failure::failed(
+                    "the leader's build knows no priority or deadline of visits; upgrade the servers",
                 ));
             }
             all
@@ -116,6 +139,8 @@ fn environments_table(views: &[EnvironmentView]) -> Table {
         ("KEYS", Align::Right),
         ("SUCCEEDED", Align::Right),
         ("FAILED", Align::Right),
+        ("VISIT PRIORITY", Align::Right),
+        ("DEADLINE", Align::Right),
     ];
     let mut table = Table::new(&columns);
     for view in views {
@@ -131,6 +156,12 @@ fn environments_table(views: &[EnvironmentView]) -> Table {
             &view.keys.to_string(),
             &view.succeeded.to_string(),
             &view.failed.to_string(),
+            &view
+                .visit_priority
+                .map_or("-".into(), |priority| priority.to_string()),
+            &view
+                .visit_deadline_ms
+                .map_or("-".into(), |ms| duration(ms * 1_000)),
         ]);
     }
     table

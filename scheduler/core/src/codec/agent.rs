@@ -75,7 +75,7 @@ pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), 
 pub fn worker_message(wire: v1::AgentMessage) -> Result<Option<WorkerMessage>, CommandError> {
     use v1::agent_message::Body;
     Ok(match wire.body {
-        None => None,
+        None | Some(Body::Log(_)) => None,
         Some(Body::Hello(_)) => {
             return Err(CommandError::Invalid {
                 field: "hello",

@@ -5,7 +5,7 @@ use rebound_proto::v1;
 pub use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
 
 use super::{cause_out, pool_out, resources_in, resources_out};
-use crate::command::{Deadline, Open, Spec};
+use crate::command::{Deadline, Inherit, Open, Spec};
 use crate::event::Cause;
 use crate::leader::Outlook;
 use crate::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
@@ -16,6 +16,7 @@ use crate::records::photos::Photos;
 use crate::reply::{CommandError, RequestError};
 use crate::state::cluster::members::Role;
 use crate::state::work::jobs::Phase;
+use crate::state::work::visits::{VISIT_LABEL, label};
 use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{MicroUsd, Time, TraceId, WorkerId, micros};
 use crate::write::Opened;
@@ -61,6 +62,7 @@ pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandErr
         .map(|label| (label.key, label.value))
         .collect();
     labels.sort();
+    let is_visit = label(&labels, VISIT_LABEL).is_some();
     let open = Open {
         key: wire.idempotency_key.to_vec(),
         name: spec.name,
@@ -80,6 +82,10 @@ pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandErr
         photos: photos(&wire.photos),
         close: wire.close,
         photo: None,
+        inherit: Inherit {
+            priority: is_visit && spec.priority_is_default.unwrap_or(priority == 0),
+            deadline: is_visit && deadline == Deadline::None,
+        },
     };
     Ok((open, trace))
 }
@@ -147,6 +153,7 @@ pub fn job(view: &JobView) -> v1::Job {
             recogniser: spec.recogniser.clone(),
             resources: Some(resources_out(&spec.resources)),
             priority: u32::from(job.priority),
+            priority_is_default: None,
             photo_timeout_us: spec.photo_timeout,
             max_attempts: spec.max_attempts,
             labels: labels.collect(),

@@ -67,6 +67,10 @@ pub fn allot(wire: v1::SetEnvironmentRequest) -> Result<SetQuota, CommandError> 
         max_jobs: wire.max_jobs,
         max_assigned: wire.max_given,
         recogniser: wire.recogniser,
+        visit_priority: wire
+            .visit_priority
+            .map(|priority| u8::try_from(priority).unwrap_or(u8::MAX)),
+        visit_deadline: wire.visit_deadline_us,
     })
 }
 
@@ -84,6 +88,8 @@ pub fn environment(view: &EnvironmentView) -> v1::Environment {
         given: counts.assigned,
         jobs: own.jobs,
         recogniser: own.recogniser().to_owned(),
+        visit_priority: Some(own.visit_terms.priority.into()),
+        visit_deadline_us: Some(own.visit_terms.deadline),
         keys: view.keys,
         photos: view.places.clone(),
         submitted: counts.submitted,

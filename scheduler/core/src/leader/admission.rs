@@ -141,11 +141,13 @@ impl Admission {
             photos,
             bytes: bytes_of_job(open) + bytes_of(&open.photos),
         };
+        // Only the caller's own deadline can refuse a submit, never the one that a visit inherits.
         let due = open
             .deadline
             .after_hold(now.at, env.and_then(|env| now.state.holds_until(env)));
         let spec = env.and_then(|env| now.state.specs.find(env, &open.spec));
-        let class = u8::MAX - open.priority;
+        let (priority, _) = now.state.visit_terms(env.unwrap_or_default()).resolve(open);
+        let class = u8::MAX - priority;
         let key = (class, false, due.unwrap_or(Time(u64::MAX)), JobId(u64::MAX));
         let estimate = env.zip(spec).and_then(|(env, spec)| {
             self.refresh(now, env, spec);

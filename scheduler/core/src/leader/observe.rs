@@ -16,6 +16,7 @@ use crate::types::{EnvId, JobId, Resources, SpecId, Time, WorkerId};
 
 pub mod fleet;
 pub mod tails;
+mod urgent;
 
 use tails::{Cursors, LoadedWorker};
 
@@ -126,7 +127,9 @@ pub fn observe<'a>(
     failed: &FailedPhotos,
     known: impl Fn(WorkerId) -> Option<WorkerInfo<'a>>,
 ) -> Observation {
+    let (urgent, urgent_specs) = urgent::waiting(state);
     let mut seen = Observation {
+        urgent,
         at: state.applied(),
         now,
         ..Observation::default()
@@ -155,11 +158,19 @@ pub fn observe<'a>(
         stalled: BTreeMap::new(),
     };
     for (id, worker, known) in workers {
+        let yields = !seen.urgent.is_empty() && urgent::holds_bulk(state, id);
         // In a burst nearly all workers are full. Such a worker adds nothing once each spec has its entry in `room`.
-        if failed.is_empty() && room.len() == specs.len() && is_full(state, policy, (id, worker, known)) {
+        if !yields
+            && failed.is_empty()
+            && room.len() == specs.len()
+            && is_full(state, policy, (id, worker, known))
+        {
             continue;
         }
-        let view = view(state, policy, (id, worker, known), &specs, &waiting);
+        let mut view = view(state, policy, (id, worker, known), &specs, &waiting);
+        if yields {
+            urgent::count_bulk(state, &mut view);
+        }
         if !failed.is_empty() {
             for spec in view.can.keys() {
                 targets.able.entry(*spec).or_default().push(id);
@@ -176,6 +187,9 @@ pub fn observe<'a>(
         for (spec, credit) in &view.can {
             let free = match view.probation.get(spec) {
                 Some(may) => u32::from(*may),
+                None if urgent_specs.contains(spec) => view
+                    .urgent_credit(view.max.min(*credit))
+                    .saturating_sub(view.held - view.bulk),
                 None => view.max.min(*credit).saturating_sub(view.held),
             };
             takes_some |= free > 0;
@@ -314,6 +328,8 @@ fn view(
         resources: worker.join.resources,
         held: u32::try_from(state.runs.held_by(id)).unwrap_or(u32::MAX) - delayed,
         in_use: in_use(state, id).less(&unused, 1),
+        bulk: 0,
+        bulk_use: Resources::default(),
         failing: known.failures.is_some(),
         at_risk: known.at_risk,
         last_assigned: worker.last_assigned,

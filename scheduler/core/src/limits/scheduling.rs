@@ -11,6 +11,8 @@ pub const CREDIT_PER_SLOT: u32 = 2;
 pub const CREDIT_MAX: u32 = 64;
 /// Maximum number of photos that a worker holds, whatever its speed and slots. An agent accepts twice as many.
 pub const CREDIT_TASKS_MAX: u32 = 4_096;
+/// An environment with more waiting photos of visits than this gets only its share of the workers for them.
+pub const URGENT_PHOTOS_MAX: u64 = 500;
 /// Number of log entries that are written between a worker's result and its new work: one with the result, and one with
 /// the plan. Each is assumed to take as long as the worker waits for the answer to a result.
 pub const TURN_ANSWERS: u64 = 2;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fleet::Fleet;
+use crate::limits::CREDIT_TASKS_MAX;
 use crate::types::{EnvId, Fence, Index, JobId, Resources, SpecId, Time, WorkerId};
 
 /// What the policy sees of the state at one applied index.
@@ -17,6 +18,8 @@ pub struct Observation {
     pub specs: BTreeMap<SpecId, Resources>,
     /// Tasks that may be assigned. The tasks of each environment are in the order of its queue.
     pub demand: Vec<Demand>,
+    /// The waiting jobs that may overtake the bulk work of all environments, because a person waits for them.
+    pub urgent: BTreeSet<JobId>,
     /// For each environment with tasks in `demand`: how many tasks workers hold for it and may hold.
     pub shares: BTreeMap<EnvId, Share>,
     /// Workers that have room for at least one task: a waiting task, or one that could be moved from another worker.
@@ -78,6 +81,10 @@ pub struct WorkerView {
     pub held: u32,
     /// The resources that the worker's tasks need together.
     pub in_use: Resources,
+    /// The part of `held` that urgent jobs may overtake; 0 while none waits.
+    pub bulk: u32,
+    /// The part of `in_use` that belongs to `bulk`.
+    pub bulk_use: Resources,
     /// True if a photo failed on the worker and none of the same spec has succeeded there since: other workers are
     /// preferred.
     pub failing: bool,
@@ -104,6 +111,19 @@ pub struct WorkerView {
     pub service: BTreeMap<SpecId, u64>,
     /// The specs in `can` whose photos are in another region than the worker.
     pub away: BTreeSet<SpecId>,
+}
+
+impl WorkerView {
+    /// How many urgent photos the worker may hold if it has this credit. Beside bulk work each slot gets a second one:
+    /// a slot that finds none would start a bulk photo.
+    pub fn urgent_credit(&self, credit: u32) -> u32 {
+        match self.bulk {
+            0 => credit,
+            bulk => credit
+                .max(2 * self.slots)
+                .min(CREDIT_TASKS_MAX.saturating_sub(bulk)),
+        }
+    }
 }
 
 /// The last tasks of a run, none of them started according to their worker's last report.

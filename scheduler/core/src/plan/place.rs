@@ -3,6 +3,7 @@
 //! Environments take turns. The one that holds the fewest tasks for its weight is next, and takes tasks from the front
 //! of its own queue. The first pass fills free slots, the most recently busy worker first, so that the other workers
 //! become idle and can be released. The second pass gives each worker photos to prefetch, up to its credit.
+//! Urgent jobs have three passes of their own before these.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -10,6 +11,17 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use super::{Assign, AssignReason, PlacementLimits, Plan};
 use crate::plan::observation::{Demand, Observation, Share, WorkerView};
 use crate::types::{EnvId, Index, Resources, SpecId, WorkerId};
+
+/// How far a pass fills workers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Level {
+    Slots,
+    Credit,
+    /// Like `Slots`, as if the worker held no bulk work.
+    SlotsOverBulk,
+    /// Like `Credit`, as if the worker held no bulk work.
+    CreditOverBulk,
+}
 
 /// A worker's free capacity while the plan is made.
 pub(super) struct FreeCapacity<'a> {
@@ -57,25 +69,34 @@ impl<'a> FreeCapacity<'a> {
         self.max = self.max.min(credit);
     }
 
-    /// How many photos of `spec` the worker can take: into free slots or, with `ahead`, up to its credit. With `ahead`,
-    /// the worker may hold more photos than it runs at once, so its resources are multiplied by the ratio of credit to
-    /// slots.
-    pub fn room_for(&self, spec: SpecId, each: &Resources, ahead: bool) -> u32 {
+    /// How many photos of `spec` the worker can take. If it may hold more photos than it runs at once, its resources
+    /// are multiplied by the ratio of credit to slots.
+    pub fn room_for(&self, spec: SpecId, each: &Resources, level: Level) -> u32 {
         let Some(credit) = self.view.can.get(&spec) else {
             return 0;
         };
+        let (slots, credit) = (self.view.slots, self.max.min(*credit));
+        let max = match level {
+            Level::Slots => slots,
+            Level::Credit => credit,
+            Level::SlotsOverBulk => slots.min(self.view.urgent_credit(credit)),
+            Level::CreditOverBulk => self.view.urgent_credit(credit),
+        };
+        let (held, in_use) = match level {
+            Level::Slots | Level::Credit => (self.held, self.in_use),
+            Level::SlotsOverBulk | Level::CreditOverBulk => (
+                self.held - self.view.bulk,
+                self.in_use.less(&self.view.bulk_use, 1),
+            ),
+        };
         // A slot counts as free only if the machine has the resources to run another photo in it.
-        let slots = self.view.slots;
-        let max = if ahead { self.max.min(*credit) } else { slots };
         let times = max.div_ceil(slots.max(1)).max(1);
-        let resources = self.view.resources.times(times).less(&self.in_use, 1);
+        let resources = self.view.resources.times(times).less(&in_use, 1);
         let trial = match self.view.probation.get(&spec) {
             Some(may) => u32::from(*may && !self.tried.contains(&spec)),
             None => u32::MAX,
         };
-        max.saturating_sub(self.held)
-            .min(resources.fit_count(each))
-            .min(trial)
+        max.saturating_sub(held).min(resources.fit_count(each)).min(trial)
     }
 }
 
@@ -149,11 +170,14 @@ pub fn place(limits: &PlacementLimits, observation: &Observation, plan: &mut Pla
             last: None,
         });
     }
-    for ahead in [false, true] {
+    let urgent = [Level::Slots, Level::SlotsOverBulk, Level::CreditOverBulk].map(|level| (level, true));
+    let urgent = urgent.into_iter().filter(|_| !observation.urgent.is_empty());
+    for (level, only_urgent) in urgent.chain([(Level::Slots, false), (Level::Credit, false)]) {
         let mut pass = Pass {
             limits,
             observation,
-            ahead,
+            level,
+            only_urgent,
             rooms: &mut rooms,
             full_to: BTreeMap::new(),
         };
@@ -169,11 +193,12 @@ pub fn place(limits: &PlacementLimits, observation: &Observation, plan: &mut Pla
     plan.more |= plan.assign.iter().any(ahead);
 }
 
-/// One pass over all environments with demand: first for free slots, then for prefetching.
+/// One pass over all environments with demand.
 struct Pass<'a, 'b> {
     limits: &'a PlacementLimits,
     observation: &'a Observation,
-    ahead: bool,
+    level: Level,
+    only_urgent: bool,
     rooms: &'b mut Vec<FreeCapacity<'a>>,
     /// For each spec, and separately for workers in the photos' region (`false`) and elsewhere (`true`): the first
     /// worker that may still have room. Workers only fill up, so earlier ones need no second look.
@@ -217,6 +242,9 @@ impl Pass<'_, '_> {
         let mut max = max;
         let before = tenant.held;
         for left in &mut tenant.queue {
+            if self.only_urgent && !self.observation.urgent.contains(&left.demand.job) {
+                break;
+            }
             while left.count > 0 && max > 0 {
                 let Some(rank) = self.room_for(left.demand) else {
                     break;
@@ -241,11 +269,11 @@ impl Pass<'_, '_> {
     fn room_for(&mut self, demand: &Demand) -> Option<usize> {
         let (spec, not_on) = (demand.spec, &demand.not_on);
         let each = self.observation.specs.get(&spec)?;
-        let ahead = self.ahead;
+        let level = self.level;
         let first = |away: bool| {
             let from = self.full_to.entry((spec, away)).or_default();
             let takes = |room: &FreeCapacity| {
-                room.view.away.contains(&spec) == away && room.room_for(spec, each, ahead) > 0
+                room.view.away.contains(&spec) == away && room.room_for(spec, each, level) > 0
             };
             *from += self.rooms[*from..]
                 .iter()
@@ -264,7 +292,7 @@ impl Pass<'_, '_> {
         let each = self.observation.specs.get(&spec).copied().unwrap_or_default();
         let candidates = self.rooms.len() as u32;
         let room = &mut self.rooms[rank];
-        let take = u64::from(room.room_for(spec, &each, self.ahead))
+        let take = u64::from(room.room_for(spec, &each, self.level))
             .min(unassigned.count)
             .min(max);
         let run_max = self.limits.run_tasks_max.max(1);
@@ -282,7 +310,7 @@ impl Pass<'_, '_> {
                     job: unassigned.demand.job,
                     first: unassigned.first,
                     count: 0,
-                    reason: if self.ahead {
+                    reason: if self.level != Level::Slots {
                         AssignReason::Ahead { rank, candidates }
                     } else {
                         AssignReason::FreeSlot { rank, candidates }

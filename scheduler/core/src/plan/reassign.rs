@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use super::place::FreeCapacity;
+use super::place::{FreeCapacity, Level};
 use super::{AssignReason, PlacementLimits, Plan, Reassign};
 use crate::limits::{REASSIGN_MARGIN, REASSIGN_TURN};
 use crate::plan::observation::{Observation, Tail};
@@ -97,7 +97,7 @@ fn best_room(seen: &Observation, rooms: &[FreeCapacity], left: &RemainingTail) -
         let service = view.service.get(&tail.spec).copied().unwrap_or(tail.service);
         let there = turn.saturating_add(service);
         let worth = left.count > 0 && left.worth_from(there) < left.count;
-        (worth && room.room_for(tail.spec, each, false) > 0).then_some((at, there))
+        (worth && room.room_for(tail.spec, each, Level::Slots) > 0).then_some((at, there))
     })
 }
 
@@ -112,7 +112,7 @@ fn move_tails(
 ) {
     let tail = left.tail;
     let each = seen.specs.get(&tail.spec).copied().unwrap_or_default();
-    let fit = u64::from(room.room_for(tail.spec, &each, false));
+    let fit = u64::from(room.room_for(tail.spec, &each, Level::Slots));
     let count = fit.min(left.count - left.worth_from(there));
     let here = left.ends_in(left.count - 1);
     left.count -= count;

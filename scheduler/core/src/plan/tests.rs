@@ -25,6 +25,7 @@ mod regions;
 mod risk;
 mod rules;
 mod slow;
+mod visits;
 
 /// A job to open in a random world.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 //! will be done.
 
 use super::{Origin, Replica, Shed};
-use crate::command::{Command, Open};
+use crate::command::{Command, Inherit, Open};
 use crate::leader::Outlook;
 use crate::leader::admission::{Admission, AdmissionInputs};
 use crate::leader::outlook::Basis;
@@ -12,7 +12,7 @@ use crate::reply::{CommandError, Reply, RequestError};
 use crate::state::visits::TODAY_LABEL;
 use crate::types::{Caller, EnvId, JobId, RequestId, SpecId, TraceId};
 use crate::validate;
-use crate::version::VISITS;
+use crate::version::{HEALTH, VISITS};
 
 impl Replica {
     /// Proposes a new job, or refuses it.
@@ -28,6 +28,9 @@ impl Replica {
         // An older cluster compares all labels with those of the first submit, and this one changes with the hour.
         if self.state.version() < VISITS {
             open.labels.retain(|(key, _)| key != TODAY_LABEL);
+        }
+        if self.state.version() < HEALTH {
+            open.inherit = Inherit::default();
         }
         let env = self.state.environments.find(&by.environment);
         // Only check whether the idempotency key is known. `apply` compares the content of this submit with that of the

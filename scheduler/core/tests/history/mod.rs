@@ -270,7 +270,7 @@ impl History {
                 },
                 photos: photos(u64::from(*count), false),
                 close: *close,
-                photo: None,
+                ..Open::default()
             })),
             Step::Append {
                 job,

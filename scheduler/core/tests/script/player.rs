@@ -442,7 +442,7 @@ fn open(command: &Command) -> Open {
         },
         photos: photos(content.as_ref().unwrap_or(job), 0, *count, uri.0),
         close: !*open,
-        photo: None,
+        ..Open::default()
     }
 }
 

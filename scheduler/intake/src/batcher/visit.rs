@@ -329,6 +329,7 @@ fn open(visit: &str, number: u32, rules: &Rules) -> JobRequest {
         labels: rules.names.labels(visit),
         priority: rules.priority,
         deadline: rules.deadline,
+        inherit: rules.inherit,
         spec: rules.spec.clone(),
         ..Open::default()
     }))

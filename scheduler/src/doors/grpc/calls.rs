@@ -163,6 +163,7 @@ pass_on! {
     workers(WorkersRequest) -> WorkersReply;
     drain_worker(DrainWorkerRequest) -> DrainWorkerReply;
     resume_worker(ResumeWorkerRequest) -> ResumeWorkerReply;
+    worker_log(WorkerLogRequest) -> WorkerLogReply;
     forget_place(ForgetPlaceRequest) -> ForgetPlaceReply;
     accept_clock(AcceptClockRequest) -> AcceptClockReply;
     environments(EnvironmentsRequest) -> EnvironmentsReply;

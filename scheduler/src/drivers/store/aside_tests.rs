@@ -61,7 +61,7 @@ fn with_jobs(dir: &Path, jobs: u64) -> (Store, SnapshotMeta) {
             },
             photos: (0..PHOTOS).map(photo).collect(),
             close: true,
-            photo: None,
+            ..Open::default()
         }));
         let entry = Entry {
             version: ENTRY_VERSION,

@@ -38,6 +38,7 @@ impl FileUsage for ShelfService {
         // The leader makes lost sums again, and a review goes on without a crop.
         add(None, others);
         add(None, self.inventories.used(environment).await?);
+        add(None, self.worker_logs.used(environment).await?);
 
         let kept = self.documents.kept(environment, CATALOGUE).await?;
         let known = self.pack_shots.get(environment, 0).unwrap_or_default();

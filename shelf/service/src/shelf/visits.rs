@@ -155,13 +155,6 @@ pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> R
     if spec.recogniser.is_empty() {
         spec.recogniser.clone_from(&view.recogniser);
     }
-    let (mut open, _) = client::open(v1::OpenRequest {
-        idempotency_key: request.idempotency_key,
-        spec: Some(spec),
-        photos: request.photos,
-        close: true,
-        ..Default::default()
-    })?;
     let labels = [
         (VISIT_LABEL, record.name),
         (ID_LABEL, id),
@@ -170,10 +163,17 @@ pub(crate) fn job_of_visit(view: &VisitView, request: v1::AddPhotosRequest) -> R
         (REPLACES_LABEL, short_name(&request.replaces, NAME_BYTES_MAX)),
     ];
     for (key, value) in labels.into_iter().filter(|(_, value)| !value.is_empty()) {
-        open.labels.retain(|(other, _)| other != key);
-        open.labels.push((key.to_owned(), value));
+        spec.labels.retain(|label| label.key != key);
+        let key = key.to_owned();
+        spec.labels.push(v1::Label { key, value });
     }
-    open.labels.sort();
+    let (open, _) = client::open(v1::OpenRequest {
+        idempotency_key: request.idempotency_key,
+        spec: Some(spec),
+        photos: request.photos,
+        close: true,
+        ..Default::default()
+    })?;
     Ok(open)
 }
 

@@ -1,10 +1,11 @@
 //! Checks uploads against a list of its own. U1: a photo's id makes one job, with a fresh file that fits the quota. U2: a
 //! file is kept until its photo is deleted or its retention is over, and then no photo can get it again.
+//! U3: a photo gets the priority and the deadline of visits.
 
 use std::collections::BTreeMap;
 
 use rebound_core::command::{Command, Entry};
-use rebound_core::limits::UPLOAD_ADD_WITHIN;
+use rebound_core::limits::{UPLOAD_ADD_WITHIN, VISIT_PRIORITY};
 use rebound_core::reply::Reply;
 use rebound_core::state::uploads::{Fate, NewPhoto, UploadCommand, UploadId, UploadSettings};
 use rebound_core::state::visits::{ID_LABEL, VisitCommand, label};
@@ -46,8 +47,17 @@ impl Uploads {
         let env = state.environments.find(&entry.by.environment).unwrap_or_default();
         let mut deleted = Vec::new();
         match (&entry.command, &applied.reply) {
-            (Command::Open(open), Ok(Reply::Opened { job, .. })) => {
+            (Command::Open(open), Ok(Reply::Opened { job, repeated, .. })) => {
                 if let Some(sent) = open.photo.as_deref() {
+                    let terms = state
+                        .jobs
+                        .get(*job)
+                        .map(|(_, job)| (job.priority, job.deadline.is_some()));
+                    if open.inherit.priority && !repeated && terms != Some((VISIT_PRIORITY, true)) {
+                        return Err(format!(
+                            "U3: job {job} lacks the priority or the deadline of visits"
+                        ));
+                    }
                     count(self.add(Photo {
                         env,
                         visit: label(&open.labels, ID_LABEL).unwrap_or_default().to_owned(),

@@ -95,6 +95,7 @@ impl Intake {
         let rules = Rules {
             idle: visits.idle,
             priority: rng.within(0, 100) as u8,
+            inherit: Default::default(),
             deadline: if rng.chance(500_000) {
                 Deadline::In(60 * SECOND)
             } else {

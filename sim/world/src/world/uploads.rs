@@ -1,7 +1,7 @@
 //! Reps upload, repeat, replace and delete photos. All environments use the same few ids for visits and photos.
 //! [`crate::check::uploads`] checks what the cluster makes of that.
 
-use rebound_core::command::Open;
+use rebound_core::command::{Inherit, Open};
 use rebound_core::limits::UPLOAD_ADD_WITHIN;
 use rebound_core::state::uploads::{NewPhoto, UploadCommand, UploadId, UploadedFile};
 use rebound_core::state::visits::{ID_LABEL, OpenVisit, VISIT_LABEL, VisitCommand};
@@ -106,6 +106,10 @@ impl World {
             photos: std::iter::once(format!("file:///sim/uploads/{}.jpg", self.files.len())).collect(),
             close: true,
             photo: Some(Box::new(photo)),
+            inherit: Inherit {
+                priority: true,
+                deadline: true,
+            },
             ..Open::default()
         }
     }

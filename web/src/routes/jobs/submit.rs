@@ -38,10 +38,10 @@ struct NewJob {
     photos: Vec<String>,
     #[serde(default)]
     name: String,
-    /// Higher goes first; 50 by default.
+    /// Higher goes first; 50 by default. With the label `visit`, the default is the environment's visit priority.
     #[schema(maximum = 100)]
     priority: Option<u32>,
-    /// In how many seconds the job should be done.
+    /// In how many seconds the job should be done. With the label `visit`, the default is the environment's visit deadline.
     #[schema(minimum = 1)]
     deadline_seconds: Option<u32>,
     /// After this many failed attempts a photo fails for good.
@@ -94,6 +94,7 @@ async fn submit_job(caller: Caller, request: Request) -> Result<Response, Proble
         name: new.name,
         recogniser: new.recogniser,
         priority: new.priority.unwrap_or(PRIORITY),
+        priority_is_default: Some(new.priority.is_none()),
         deadline: new.deadline_seconds.map(deadline),
         max_attempts: new.max_attempts.unwrap_or_default(),
         region: new.region,

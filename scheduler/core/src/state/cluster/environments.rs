@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::SetQuota;
+use crate::command::{SetQuota, VisitTerms};
 use crate::event::Fact;
 use crate::limits::{ENVIRONMENTS_MAX, FULL_RETRY, WEIGHT_MAX};
 use crate::records::Added;
@@ -77,6 +77,9 @@ pub struct Environment {
     /// The counters for daily reports.
     #[serde(with = "Added::<10, 75>")]
     pub totals: Totals,
+    /// The priority and the deadline of its visits' photos.
+    #[serde(with = "Added::<15, 33>")]
+    pub visit_terms: VisitTerms,
 }
 
 /// The recogniser of visits if neither they nor their environment name one.
@@ -167,6 +170,7 @@ impl Environments {
             recogniser: String::new(),
             sleep: EnvSleep::default(),
             totals: Totals::default(),
+            visit_terms: VisitTerms::default(),
         };
         self.table.insert(id, environment);
         self.by_name.insert(name.to_owned(), id);
@@ -315,6 +319,12 @@ impl State {
         }
     }
 
+    /// What an environment gives the jobs of its visits.
+    pub fn visit_terms(&self, id: EnvId) -> VisitTerms {
+        let environment = self.environments.get(id);
+        environment.map_or_else(VisitTerms::default, |environment| environment.visit_terms)
+    }
+
     pub(crate) fn set_quota(
         &mut self,
         context: &mut Context,
@@ -332,6 +342,9 @@ impl State {
         if let Some(recogniser) = &change.recogniser {
             self.environments.get_mut(id).recogniser.clone_from(recogniser);
         }
+        let terms = &mut self.environments.get_mut(id).visit_terms;
+        terms.priority = change.visit_priority.unwrap_or(terms.priority);
+        terms.deadline = change.visit_deadline.unwrap_or(terms.deadline);
         let own = &mut self.environments.get_mut(id).own;
         *own = Quota {
             weight: change

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::jobs::{AppendRecord, Job, Phase, bytes_of, bytes_of_job};
 use super::keys::{Hash, hash};
 use super::visits::{TODAY_LABEL, VISIT_LABEL, label};
-use crate::command::{Deadline, Open, Spec};
+use crate::command::{Deadline, Inherit, Open, Spec};
 use crate::event::Fact;
 use crate::limits::{APPENDS_PER_JOB_MAX, SPECS_MAX};
 use crate::records::key::photos_key;
@@ -75,15 +75,16 @@ impl State {
             .acquire(env, held.as_ref().unwrap_or(&open.spec), context.index)
             .ok_or(too_many)?;
         let id = JobId(context.id);
+        let (priority, deadline) = self.visit_terms(env).resolve(open);
         let job = Job {
             spec,
             name: open.name.clone(),
             labels: open.labels.clone(),
             actor: context.by.actor.clone(),
             trace: context.trace,
-            priority: open.priority,
-            deadline: open.deadline.after_hold(context.at, held_until),
-            deadline_in: match open.deadline {
+            priority,
+            deadline: deadline.after_hold(context.at, held_until),
+            deadline_in: match deadline {
                 Deadline::In(us) if !open.close => Some(us),
                 _ => None,
             },
@@ -433,6 +434,17 @@ fn photos_digest(photos: &Photos) -> u128 {
 /// The digest of a request to open a job, computed from its canonical form without the idempotency key. The photos are
 /// included only if the request also closes the job, because then it contains all of the job's photos.
 fn open_digest(open: &Open, labels: &[(String, String)]) -> u128 {
+    // The same request inherits only after an upgrade, and must still count as repeated then.
+    let inherit = Inherit::default();
+    if open.inherit != inherit {
+        return open_digest(
+            &Open {
+                inherit,
+                ..open.clone()
+            },
+            labels,
+        );
+    }
     let Open {
         name,
         labels: _,

@@ -136,6 +136,7 @@ pub(super) fn of(
             if part.finish.is_some()
                 && !part.name.starts_with("report/")
                 && !part.name.starts_with("daily/")
+                && !part.name.starts_with("worker-log/")
                 && !part.name.starts_with("facts/") =>
         {
             let meaning = meaning(part).filter(|_| has_details).unwrap_or_default();
@@ -261,12 +262,19 @@ fn limits(change: &SetQuota) -> String {
         add_places,
         remove_places,
         recogniser,
+        visit_priority,
+        visit_deadline,
     } = change;
     let changes = [
         ("weight", weight.map(u64::from)),
         ("waiting photos", *max_waiting),
         ("jobs", *max_jobs),
         ("photos with workers", *max_assigned),
+        ("visit priority", visit_priority.map(u64::from)),
+        (
+            "visit deadline in seconds",
+            visit_deadline.map(|us| us / 1_000_000),
+        ),
     ];
     let changes = changes
         .iter()

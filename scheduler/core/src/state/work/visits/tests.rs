@@ -81,7 +81,7 @@ impl Log {
             spec: Spec::default(),
             photos: Default::default(),
             close: false,
-            photo: None,
+            ..Open::default()
         };
         match self.apply(Command::Open(Box::new(open)))? {
             Reply::Opened { job, .. } => Ok(job),
