@@ -18,7 +18,7 @@ pub const REGIONS: [(&str, &str); 2] = [("eu-west-1", "euw1"), ("eu-north-1", "e
 const FAMILIES: [&str; 7] = ["c6a", "c6i", "c7g", "m6a", "c6g", "c5", "m6i"];
 const SIZES: [(&str, u64); 3] = [("large", 2), ("xlarge", 4), ("2xlarge", 8)];
 /// A visit's deadline, in µs.
-pub const DEADLINE: u64 = 5 * MINUTE;
+pub const DEADLINE: u64 = rebound_core::limits::VISIT_DEADLINE;
 /// After this many µs an agent ends a recogniser that does not answer.
 pub const PHOTO_TIMEOUT: u64 = MINUTE;
 /// When the first visit comes that meets the broken parts, in µs.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::codec::health::describe_part;
-use rebound_core::command::{Command, Deadline, Open, Spec};
+use rebound_core::command::{Command, Deadline, Inherit, Open, Spec};
 use rebound_core::event::{Event, Fact};
 use rebound_core::query::GenerationsView;
 use rebound_core::replica::Request;
@@ -269,15 +269,19 @@ fn job(number: usize, burst: &Burst) -> Request {
             "file:///shelf"
         }
     };
-    let (priority, deadline) = if burst.is_visit {
-        (80, DEADLINE)
-    } else {
-        (50, 24 * 60 * MINUTE)
+    let inherit = Inherit {
+        priority: burst.is_visit,
+        deadline: burst.is_visit,
     };
     Request::Open(Box::new(Open {
         key: number.to_be_bytes().to_vec(),
-        priority,
-        deadline: Deadline::In(deadline),
+        priority: 50,
+        deadline: if burst.is_visit {
+            Deadline::None
+        } else {
+            Deadline::In(24 * 60 * MINUTE)
+        },
+        inherit,
         spec: Spec {
             recogniser: RECOGNISER.into(),
             ..Spec::default()
