@@ -261,6 +261,11 @@ fuzz: quick ## The whole system in simulation, SEEDS=100 fresh seeds of faults, 
 	@echo "fuzz: $(SEEDS) seeds from $(FIRST) on, a few seconds each. Repeat them with: make fuzz FIRST=$(FIRST) SEEDS=$(SEEDS)"
 	@$(ENV) $(REBOUND) sim fuzz --first $(FIRST) --seeds $(SEEDS)
 
+.PHONY: fuzz-liveness
+fuzz-liveness: quick ## Parts of the simulated cloud stay broken, and photos must be read all the same; SEEDS and FIRST as for fuzz
+	@echo "fuzz-liveness: $(SEEDS) seeds from $(FIRST) on, a few seconds each."
+	@$(ENV) $(REBOUND) sim fuzz --liveness --first $(FIRST) --seeds $(SEEDS)
+
 .PHONY: fuzz-visits
 fuzz-visits: setup ## Whole visits with uploads, reports, facts and backups in simulation; SEEDS and FIRST as for fuzz, TRACE=1 shows each event
 	@echo "fuzz-visits: $(SEEDS) seeds from $(FIRST) on, a few seconds each."

@@ -15,6 +15,7 @@ package test-package
 package test-arm
 package deny
 simulations fuzz SEEDS=100
+simulations fuzz-liveness SEEDS=100
 simulations fuzz-visits SEEDS=20
 simulations fuzz-backups SEEDS=20
 simulations weeks

@@ -334,6 +334,7 @@ fn machines_of_entries_that_will_never_come_are_ended_when_they_have_been_there_
     // The cluster was restored from a backup that is older than this machine.
     let id = InstanceId("i-later".to_owned());
     let machine = ListedMachine {
+        reason: String::new(),
         started: Started {
             id: id.clone(),
             zone_id: ZONE.into(),
@@ -429,6 +430,7 @@ fn a_list_of_some_zones_says_nothing_about_the_machines_of_the_others() {
     };
     harness.answer(call, launched);
     let ended = ListedMachine {
+        reason: String::new(),
         started: started("i-ended"),
         pool: Pool {
             region: "us-east-1".into(),

@@ -1,22 +1,28 @@
-//! Machines that do not help the photos for which they were bought: they are too small, or do not come.
+//! Machines that do not help the photos for which they were bought: they are too small, lack the recogniser, or do not
+//! come.
 
 use std::sync::Arc;
 
-use rebound_core::command::{Command, Open, Spec};
-use rebound_core::leader::fleet;
+use rebound_core::command::{AheadReason, Command, Open, Scale, Spec};
+use rebound_core::leader::{Leader, fleet};
 use rebound_core::plan::{Fleet, capacity};
 use rebound_core::records::Photos;
+use rebound_core::state::Doubts;
 use rebound_core::types::*;
-use rebound_core::version::WEB;
+use rebound_core::version::HEALTH;
 
 use crate::expected::{roomy, run_at};
 use crate::harness::{MINUTE, Run, pool};
 
 /// A cluster with one photo that needs this much memory. Its agents offer 4 000 MiB.
 fn waiting(memory_mib: u32) -> Run {
-    let mut run = run_at(WEB, roomy);
+    waiting_for("noop", memory_mib)
+}
+
+fn waiting_for(recogniser: &str, memory_mib: u32) -> Run {
+    let mut run = run_at(HEALTH, roomy);
     let spec = Spec {
-        recogniser: "noop".into(),
+        recogniser: recogniser.into(),
         resources: Resources {
             memory_mib,
             ..Resources::default()
@@ -52,21 +58,107 @@ fn a_job_is_barred_only_until_the_market_knows_that_the_type_is_too_small() {
     assert_eq!([4_096, 4_000].map(|mib| seen(&run, mib).needs.len()), [0, 1]);
 }
 
+/// A leader that runs a scaling round each second.
+struct Rounds {
+    run: Run,
+    leader: Leader,
+}
+
+impl Rounds {
+    fn new(run: Run) -> Rounds {
+        let mut leader = Leader::new(
+            1,
+            run.at,
+            Now {
+                mono: Mono(run.at.0),
+                wall: run.at,
+            },
+            1,
+        );
+        leader.market = seen(&run, 4_000).market;
+        Rounds { run, leader }
+    }
+
+    /// Lets time pass, and returns the last round's view and plan.
+    fn after(&mut self, seconds: u64) -> (Fleet, Scale) {
+        let mut last = None;
+        for _ in 0..seconds {
+            self.run.pass(SECOND);
+            let at = self.run.at;
+            Arc::make_mut(&mut self.leader.market).heard = at;
+            self.leader.round_wanted = true;
+            last = self.leader.request_round(
+                &self.run.state,
+                Now {
+                    mono: Mono(at.0),
+                    wall: at,
+                },
+                at.0,
+                1,
+            );
+        }
+        let fleet = last.unwrap();
+        let plan = capacity(1, self.run.at, &fleet);
+        (fleet, plan)
+    }
+}
+
 #[test]
-fn one_more_machine_is_bought_for_an_overdue_one_and_no_third() {
-    let mut run = waiting(1_000);
-    run.steer({
-        let mut policy = run.state.control.get().policy;
-        policy.brakes.canary = 10;
-        policy
+fn overdue_machines_are_replaced_twice_and_then_only_probes_go_out_until_one_joins() {
+    let mut rounds = Rounds::new(waiting(1_000));
+    for tries in 1..=3 {
+        rounds.run.booting(1);
+        assert_eq!(rounds.after(119).1.buy, []);
+        let (fleet, plan) = rounds.after(2);
+        assert_eq!(fleet.committed.instances, tries, "their money stays reserved");
+        assert_eq!(plan.buy.len(), usize::from(tries < 3));
+    }
+    assert_eq!(
+        rounds.after(200).1.buy,
+        [],
+        "the pause is as long as the doubt is old"
+    );
+    let probe = rounds.after(60).1.buy.pop().unwrap();
+    assert!(matches!(probe.reason.ahead, Some(AheadReason::Probe(_))));
+    rounds.run.machines(1);
+    assert_eq!(rounds.after(1).0.control.doubts, Doubts::default());
+}
+
+#[test]
+fn an_operator_who_has_mended_the_cause_need_not_wait_for_a_probe() {
+    let mut rounds = Rounds::new(waiting(1_000));
+    rounds.run.booting(1);
+    assert_ne!(rounds.after(130).0.control.doubts, Doubts::default());
+    rounds.run.apply(Command::Thaw).unwrap();
+    assert_eq!(rounds.after(1).0.control.doubts, Doubts::default());
+}
+
+#[test]
+fn a_job_with_an_unknown_recogniser_buys_three_machines_and_leaves_no_doubt() {
+    let mut rounds = Rounds::new(waiting_for("shelf@ffff", 1_000));
+    for tries in 1..=3 {
+        rounds.run.machines(1);
+        let (fleet, plan) = rounds.after(1);
+        assert_eq!(
+            (plan.buy.is_empty(), fleet.control.doubts.0.is_empty()),
+            (tries == 3, tries == 3)
+        );
+    }
+}
+
+#[test]
+fn only_brakes_about_money_wait_for_a_person() {
+    let mut run = run_at(HEALTH, |policy| {
+        roomy(policy);
+        policy.brakes.launches = 2;
     });
-    let buys = |run: &Run| capacity(1, run.at, &seen(run, 4_000)).buy.len();
+    let machines = run.booting(3);
+    run.apply(Command::NeverJoined(machines)).unwrap();
+    assert_eq!(run.brake(), None);
     run.booting(1);
-    run.pass(2 * MINUTE);
-    assert_eq!(buys(&run), 0);
-    run.pass(2 * MINUTE);
-    assert_eq!(buys(&run), 1);
-    run.booting(1);
-    run.pass(4 * MINUTE);
-    assert_eq!(buys(&run), 0);
+    for is_braked in [true, false] {
+        run.pass(31 * MINUTE);
+        run.apply(Command::Health(Doubts::default())).unwrap();
+        assert_eq!(run.brake().is_some(), is_braked);
+    }
 }

@@ -142,6 +142,7 @@ impl World {
                 EndReason::Silent => "machines let go: silent",
                 EndReason::Orphan => "machines let go: orphans",
                 EndReason::Asked => "machines let go: asked",
+                EndReason::Unhealthy => "machines let go: unhealthy",
                 EndReason::Outdated => "machines let go: outdated",
                 EndReason::Spare => "machines let go: spares",
             }),

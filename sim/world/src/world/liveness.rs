@@ -6,10 +6,12 @@ use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::codec::health::describe_part;
 use rebound_core::command::{Command, Deadline, Inherit, Open, Spec};
 use rebound_core::event::{Event, Fact};
+use rebound_core::limits::PRIORITY_DEFAULT;
 use rebound_core::query::GenerationsView;
 use rebound_core::replica::Request;
 use rebound_core::state::generations::{GenerationCommand, GenerationKind, Sources};
 use rebound_core::state::rolls::RollCommand;
+use rebound_core::state::visits::VISIT_LABEL;
 use rebound_core::types::*;
 use rebound_core::write::Write as _;
 use rebound_ec2::roll::workers::{judge, retire};
@@ -275,7 +277,12 @@ fn job(number: usize, burst: &Burst) -> Request {
     };
     Request::Open(Box::new(Open {
         key: number.to_be_bytes().to_vec(),
-        priority: 50,
+        labels: Vec::from_iter(
+            burst
+                .is_visit
+                .then(|| (VISIT_LABEL.to_owned(), format!("visit-{number}"))),
+        ),
+        priority: PRIORITY_DEFAULT,
         deadline: if burst.is_visit {
             Deadline::None
         } else {

@@ -20,6 +20,7 @@ mod bounds;
 mod burst;
 mod choice;
 mod kept;
+mod patient;
 mod quotas;
 mod resized;
 mod sizes;

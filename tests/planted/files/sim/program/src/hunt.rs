@@ -19,6 +19,8 @@ use workspace_hack::BUGS;
 const SEEDS_MAX: u64 = 100_000;
 /// A planted bug's description begins with this prefix if it is up to the tests, not the simulator, to find the bug.
 const FOR_TESTS: &str = "(tests) ";
+/// The same for bugs that only the liveness mode can find.
+const FOR_LIVENESS: &str = "(liveness) ";
 /// Maximum number of characters of a violation in the table: some violations contain whole histories.
 const SHOWN: usize = 140;
 
@@ -111,7 +113,7 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
     {
         let began = Instant::now();
         workspace_hack::choose(number);
-        let outcome = hunt(args.seeds, threads);
+        let outcome = hunt(args.seeds, threads, what.starts_with(FOR_LIVENESS));
         let one = Hunted {
             bug,
             what,
@@ -127,14 +129,17 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
 }
 
 /// Runs seeds from 1 on until one finds the chosen bug. `None` if none of the first `seeds` seeds does.
-fn hunt(seeds: u64, threads: usize) -> Option<Outcome> {
+fn hunt(seeds: u64, threads: usize, liveness: bool) -> Option<Outcome> {
     let found = AtomicBool::new(false);
     let run = Run {
         first: 1,
         count: seeds,
         twice: 0,
         threads,
-        choice: FaultFilter::default(),
+        choice: FaultFilter {
+            liveness,
+            ..FaultFilter::default()
+        },
     };
     // Stop starting seeds once one has failed. Seeds start in ascending order and each started one runs to its end, so
     // no smaller failing seed is missed.
