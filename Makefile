@@ -148,7 +148,8 @@ test-aws: test-tools quick ## deploy/aws on an imitated AWS, from the first appl
 	@$(ENV) $(PYTEST) tests/aws $(PYTEST_FLAGS)
 
 .PHONY: test-boot
-test-boot: test-tools quick ## The user data and the units under real systemd and cloud-init, in qemu; as root
+# The quick build may need a RocksDB that the guest lacks.
+test-boot: test-tools build ## The user data and the units under real systemd and cloud-init, in qemu; as root
 	@bash tests/aws/qemu/prepare.sh
 	@$(ENV) $(PYTEST) tests/aws/boot_in_qemu.py $(PYTEST_FLAGS)
 

@@ -46,7 +46,8 @@ impl World {
             return Err(format!("L3: nothing is broken, and check says {text}"));
         }
         let is_overdue = unended().any(|burst| burst.is_visit && burst.at + DEADLINE + OBJECTS_WITHIN < now);
-        if is_overdue && !(objects && names_cause) {
+        // After a repair no cause is left, although the photos need some more minutes.
+if is_overdue && !(objects && (names_cause || now > REPAIRED_AT)) {
             return Err(format!("L3: photos are overdue, and check says {text}"));
         }
         let policy = &run.case.policy;
