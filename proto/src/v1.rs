@@ -131,6 +131,24 @@ pub mod refusal {
         }
     }
 }
+/// A part of the cloud in which something has failed, and nothing has worked since. The cluster prefers other parts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AvoidedPart {
+    /// Such as `zone euw1-az1`.
+    #[prost(string, tag = "1")]
+    pub part: ::prost::alloc::string::String,
+    /// The last failure, with the cloud's own words if it gave some.
+    #[prost(string, tag = "2")]
+    pub why: ::prost::alloc::string::String,
+    /// How many tries in a row have failed.
+    #[prost(uint32, tag = "3")]
+    pub tries: u32,
+    #[prost(uint64, tag = "4")]
+    pub since_us: u64,
+    /// From then on the cluster buys one machine there as a probe, but only while it wants machines.
+    #[prost(uint64, tag = "5")]
+    pub retry_us: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Market {
@@ -397,6 +415,19 @@ pub struct ServerCondition {
     pub settings: ::prost::alloc::vec::Vec<SettingDigest>,
     #[prost(message, repeated, tag = "2")]
     pub alarms: ::prost::alloc::vec::Vec<Alarm>,
+    /// Only a leader has one.
+    #[prost(message, optional, tag = "3")]
+    pub verdict: ::core::option::Option<ClusterVerdict>,
+}
+/// What `rebound check` says with its default thresholds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterVerdict {
+    /// 0: OK; 1: WARNING; 2: CRITICAL.
+    #[prost(uint32, tag = "1")]
+    pub level: u32,
+    /// What is wrong, the worst first, and then the causes.
+    #[prost(string, repeated, tag = "2")]
+    pub reasons: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SettingDigest {
@@ -1661,6 +1692,15 @@ pub struct VitalsReply {
     /// Limits, failures and settings that need an operator, from all servers. The worst come first.
     #[prost(message, repeated, tag = "34")]
     pub alarms: ::prost::alloc::vec::Vec<Alarm>,
+    /// For how long the cluster has run since the earliest deadline of a late photo; 0: none is late.
+    #[prost(uint64, tag = "35")]
+    pub overdue_us: u64,
+    /// Photos keep failing or stand still. `alarms` has the details.
+    #[prost(bool, tag = "36")]
+    pub stuck: bool,
+    /// The widest come first.
+    #[prost(message, repeated, tag = "37")]
+    pub avoided: ::prost::alloc::vec::Vec<AvoidedPart>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {
@@ -5719,20 +5759,21 @@ pub struct SpendCaps {
     #[prost(uint64, tag = "5")]
     pub committed_us: u64,
 }
-/// Limits that stop all launches until a person releases the brake. Exception: `canary` only makes purchases smaller.
+/// Limits on launches. Only those about money, `photo_cost` and `bill_apart`, wait for a person to release the brake.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LaunchBrakes {
     /// Until the first machine with a new machine image (`template`) has joined, at most this many machines with that
     /// image may be starting at the same time.
     #[prost(uint32, tag = "1")]
     pub canary: u32,
-    /// Stop all launches after this many machines in a row never joined the cluster.
+    /// Buy only probes in a part of the cloud after this many tries in a row whose machines never joined. Before cluster
+    /// version 15, so many machines stop all launches.
     #[prost(uint32, tag = "2")]
     pub never_joined: u32,
     /// A machine that has not joined this long after it started to run counts as one that never will.
     #[prost(uint64, tag = "3")]
     pub join_within_us: u64,
-    /// Stop all launches once there were this many within an hour.
+    /// After this many launches within an hour, stop all launches for the rest of that hour.
     #[prost(uint32, tag = "4")]
     pub launches: u32,
     /// Stop all launches when the recent cost per photo exceeds that of the week before by more than this factor, unless
@@ -6186,6 +6227,9 @@ pub struct ScaleStatusReply {
     /// Absent: no quota holds photos up.
     #[prost(message, optional, tag = "43")]
     pub quota_delay: ::core::option::Option<QuotaDelay>,
+    /// The widest come first.
+    #[prost(message, repeated, tag = "44")]
+    pub avoided: ::prost::alloc::vec::Vec<AvoidedPart>,
 }
 /// How many vCPUs EC2 lets the account run in one region, market and class of instance types.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7028,7 +7072,7 @@ pub mod fleet_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Fleet", "Freeze"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a freeze and releases a brake.
+        /// Ends a freeze, releases a brake, and forgets which parts of the cloud have failed.
         pub async fn thaw(
             &mut self,
             request: impl tonic::IntoRequest<super::ThawRequest>,
@@ -7436,7 +7480,7 @@ pub mod fleet_server {
             &self,
             request: tonic::Request<super::FreezeRequest>,
         ) -> std::result::Result<tonic::Response<super::FreezeReply>, tonic::Status>;
-        /// Ends a freeze and releases a brake.
+        /// Ends a freeze, releases a brake, and forgets which parts of the cloud have failed.
         async fn thaw(
             &self,
             request: tonic::Request<super::ThawRequest>,

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+pub use rebound_core::types::duration;
+
 pub use crate::clean::clean;
 
 /// Formats µs since 1970 as RFC 3339 in UTC, with a fraction of a second if there is one. A time after the year 9999
@@ -23,17 +25,6 @@ pub fn hex_opt(bytes: &[u8]) -> Option<String> {
 /// The text; none if it is empty.
 pub fn text_opt(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
-}
-
-/// Formats a duration in µs for people: `850ms`, `4.2s`, `3m 5s`, `2h 7m`.
-pub fn duration(us: u64) -> String {
-    let ms = us / 1_000;
-    match ms {
-        0..1_000 => format!("{ms}ms"),
-        1_000..60_000 => format!("{}.{}s", ms / 1_000, ms % 1_000 / 100),
-        60_000..3_600_000 => format!("{}m {}s", ms / 60_000, ms % 60_000 / 1_000),
-        _ => format!("{}h {}m", ms / 3_600_000, ms % 3_600_000 / 60_000),
-    }
 }
 
 /// Removes the fraction of a second from a timestamp at the start of `text`, since people do not need it. Text that

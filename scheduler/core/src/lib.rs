@@ -20,6 +20,7 @@
 //! | [`policy`] | the operator's policy for buying machines |
 //! | [`place`] | where the URI of a photo leads, however it is spelt |
 //! | [`records`] | the format of records on disk and in the log |
+//! | [`verdict`] | whether the cluster needs a person, for all kinds of monitoring |
 //! | [`codec`] | conversion between the wire format and the domain types |
 
 pub mod cloud;
@@ -41,5 +42,6 @@ pub mod share;
 pub mod state;
 pub mod types;
 pub mod validate;
+pub mod verdict;
 pub mod version;
 pub mod write;

@@ -254,3 +254,14 @@ pub struct Recogniser {
     /// sha256 of the recogniser's manifest; empty for built-in recognisers.
     pub digest: Vec<u8>,
 }
+
+/// Formats a duration in µs for people: `850ms`, `4.2s`, `3m 5s`, `2h 7m`.
+pub fn duration(us: u64) -> String {
+    let ms = us / 1_000;
+    match ms {
+        0..1_000 => format!("{ms}ms"),
+        1_000..60_000 => format!("{}.{}s", ms / 1_000, ms % 1_000 / 100),
+        60_000..3_600_000 => format!("{}m {}s", ms / 60_000, ms % 60_000 / 1_000),
+        _ => format!("{}h {}m", ms / 3_600_000, ms % 3_600_000 / 60_000),
+    }
+}

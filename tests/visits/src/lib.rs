@@ -19,9 +19,6 @@ mod world;
 mod app;
 mod checks;
 mod faults;
-#[allow(dead_code, reason = "only its judgement is used here")]
-#[path = "../../../cli/src/cmd/check/figures.rs"]
-mod figures;
 mod reps;
 mod shop;
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use rebound_core::types::SECOND;
+use rebound_core::verdict::{State, judge};
 use rebound_proto::v1::VitalsReply;
 use rebound_scheduler::drivers::backups::KEY;
 use rebound_service::backend::Digest;
@@ -14,7 +15,6 @@ use crate::app::App;
 use crate::checks;
 use crate::cluster::{Cluster, Setup};
 use crate::faults::harm;
-use crate::figures::{State, judge};
 use crate::seeds::run_seeds;
 use crate::shop::{self, TENANTS};
 use crate::world::{DAY, HOUR, MINUTE, chance, draw, note, pass, pick, simulate, wait};
@@ -96,8 +96,8 @@ async fn objection(cluster: &Cluster) -> Option<String> {
         backup_failures: all.backup_failures,
         ..VitalsReply::default()
     };
-    let (state, text) = judge(&own, &[], &[]);
-    (state != State::Ok).then_some(text)
+    let verdict = judge(&own, &[], &[]);
+    (verdict.state != State::Ok).then(|| verdict.to_string())
 }
 
 async fn play(seed: u64) {

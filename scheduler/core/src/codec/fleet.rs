@@ -2,6 +2,7 @@
 
 use rebound_proto::v1;
 
+use super::health::{avoided, explain_shortage};
 use super::ledger::{describe_closure, describe_pool, dry_run};
 use super::policy::{foresight_out, policy_out};
 use super::pool_out;
@@ -106,7 +107,7 @@ pub fn status(view: &FleetView) -> v1::ScaleStatusReply {
             .collect(),
         now_us: view.now.0,
         short: shortage
-            .map(|(shortage, _)| describe_shortage(shortage.why))
+            .map(|(shortage, _)| explain_shortage(shortage.why, &control.doubts))
             .unwrap_or_default(),
         short_us: shortage.map_or(0, |(_, at)| at.0),
         short_missing: shortage.map_or(0, |(shortage, _)| shortage.missing),
@@ -124,6 +125,7 @@ pub fn status(view: &FleetView) -> v1::ScaleStatusReply {
         }),
         would: view.dry_run.as_ref().map(dry_run),
         server_size: None,
+        avoided: avoided(&control.doubts),
         quotas: view
             .quotas
             .quotas
@@ -188,7 +190,7 @@ pub fn describe_shortage(why: ShortageCause) -> String {
         ShortageCause::Braked => "a brake is on".to_owned(),
         ShortageCause::NoPool => "no pool with an on-demand price could do it: see `rebound market prices`, and on EC2 `rebound cloud check`"
             .to_owned(),
-        ShortageCause::AllClosed => "every pool is dry, banned, or too dear".to_owned(),
+        ShortageCause::AllClosed => "every pool is dry, avoided, banned, or too dear".to_owned(),
         ShortageCause::Capped(Capped::Quota) => "the account's quota of vCPUs is used up".to_owned(),
         ShortageCause::Capped(cap) => format!("the cap {}", cap_name(cap)),
         ShortageCause::Schedule => "a schedule wants other types than those that are to be had".to_owned(),

@@ -1,7 +1,11 @@
 //! Describes in words which parts of the cloud are avoided, and why.
 
+use rebound_proto::v1;
+
+use super::fleet::describe_shortage;
 use super::ledger::describe_pool;
-use crate::state::{Doubt, Fault, Part};
+use crate::command::ShortageCause;
+use crate::state::{Doubt, Doubts, Fault, Part};
 use crate::types::Market;
 
 /// A part of the cloud in words, such as `zone euw1-az1`.
@@ -32,5 +36,31 @@ pub fn describe_doubt(doubt: &Doubt) -> String {
     match doubt.words.as_str() {
         "" => fault.to_owned(),
         words => format!("{fault} ({words})"),
+    }
+}
+
+/// The protobuf messages of all avoided parts, the widest first.
+pub fn avoided(doubts: &Doubts) -> Vec<v1::AvoidedPart> {
+    let all = doubts.0.iter().map(|(part, doubt)| v1::AvoidedPart {
+        part: describe_part(part),
+        why: describe_doubt(doubt),
+        tries: doubt.tries,
+        since_us: doubt.since.0,
+        retry_us: doubt.retry.0,
+    });
+    all.collect()
+}
+
+/// Like [`describe_shortage`]. But if no pool is left, it names the failure of the part that has failed most often.
+pub fn explain_shortage(why: ShortageCause, doubts: &Doubts) -> String {
+    match doubts.0.iter().rev().max_by_key(|(_, doubt)| doubt.tries) {
+        Some((part, doubt)) if why == ShortageCause::AllClosed => {
+            format!(
+                "no pool is left, and {} is avoided: {}",
+                describe_part(part),
+                describe_doubt(doubt)
+            )
+        }
+        _ => describe_shortage(why),
     }
 }

@@ -20,6 +20,8 @@ const UNDELIVERED_SEARCHED_MAX: u64 = 2_000;
 pub struct Vitals {
     /// Photos, workers and machines.
     pub overview: Overview,
+    /// For how long the cluster has run since the earliest deadline of a late photo.
+    pub overdue: Duration,
     /// How many workers get little or no work because of a fault. Only the leader knows.
     pub unhealthy_workers: Option<u64>,
     /// Reports that wait to be sent, for each environment that has some.
@@ -78,6 +80,7 @@ impl Vitals {
         let control = state.control.stored();
         Vitals {
             overview: Overview::of(state, now),
+            overdue: overdue(state, now),
             unhealthy_workers: cx.leader.map(|leader| unhealthy_workers(state, leader)),
             undelivered: undelivered(state, now),
             token_expiry: token_expiry(state, now),
@@ -102,6 +105,16 @@ fn since(then: Time, now: Time) -> Duration {
 /// For how long the cluster has run since `then`. A weekend's sleep must raise no alarm.
 fn ran_since(state: &State, then: Time, now: Time) -> Duration {
     since(state.outages.uptime(then), state.outages.uptime(now))
+}
+
+fn overdue(state: &State, now: Time) -> Duration {
+    let jobs = &state.jobs;
+    let deadlines = jobs
+        .unended_specs()
+        .filter_map(|spec| jobs.unended(spec).next()?.0);
+    deadlines
+        .min()
+        .map_or(Duration::ZERO, |due| ran_since(state, due.min(now), now))
 }
 
 fn unhealthy_workers(state: &State, leader: &Leader) -> u64 {

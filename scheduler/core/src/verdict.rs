@@ -1,22 +1,45 @@
-//! The figures that `rebound check` judges, and their thresholds. Start with [`judge`].
+//! The one verdict that `rebound check`, CloudWatch, Prometheus and the map give: its figures and their thresholds.
+//! Start with [`judge`].
 
 use std::fmt;
-use std::str::FromStr;
+use std::time::Duration;
 
-use rebound_console::output::{duration, parse_duration};
 use rebound_proto::v1::VitalsReply;
 use rebound_proto::v1::alarm::Kind;
+
+use crate::types::duration;
+
+mod reply;
+#[cfg(test)]
+mod tests;
+
+pub use reply::{trouble_alarm, vitals_reply};
 
 /// A plugin's states, with their exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
+    /// Nothing needs a person.
     Ok = 0,
+    /// A person should look soon.
     Warning = 1,
+    /// A person must act now.
     Critical = 2,
+    /// The cluster was not judged.
     Unknown = 3,
 }
 
 impl State {
+    /// The state with this exit code.
+    pub fn of_level(level: u32) -> State {
+        match level {
+            0 => State::Ok,
+            1 => State::Warning,
+            2 => State::Critical,
+            _ => State::Unknown,
+        }
+    }
+
+    /// The name that plugins print.
     pub fn name(self) -> &'static str {
         match self {
             State::Ok => "OK",
@@ -73,6 +96,8 @@ struct Figure {
 const DAY: f64 = 86_400.0;
 /// How many of the servers' alarms the line names.
 const ALARMS_NAMED: usize = 12;
+/// How many of the avoided parts it names.
+const AVOIDED_NAMED: usize = 3;
 
 fn alarms(vitals: &VitalsReply, kind: Kind) -> f64 {
     vitals.alarms.iter().filter(|one| one.kind() == kind).count() as f64
@@ -83,7 +108,7 @@ fn millionths(value: u64) -> f64 {
 }
 
 #[rustfmt::skip]
-const FIGURES: [Figure; 28] = [
+const FIGURES: [Figure; 31] = [
     Figure { name: "silent_servers", unit: "", limits: [Above(0.0), Off], words: "silent servers: {}",
         value: |v| Some(v.silent_servers.len() as f64) },
     Figure { name: "late", unit: "", limits: [Above(0.0), Above(1_000.0)], words: "late photos: {}",
@@ -140,6 +165,12 @@ const FIGURES: [Figure; 28] = [
         value: |v| Some(alarms(v, Kind::Failures)) },
     Figure { name: "risks", unit: "", limits: [Off, Off], words: "risks in the set-up: {}",
         value: |v| Some(alarms(v, Kind::Risk)) },
+    Figure { name: "overdue", unit: "s", limits: [Off, Above(600.0)], words: "a photo is overdue by {}",
+        value: |v| Some(millionths(v.overdue_us)) },
+    Figure { name: "stuck", unit: "", limits: [Off, Above(0.0)], words: "photos are not being read",
+        value: |v| Some(u8::from(v.stuck).into()) },
+    Figure { name: "avoided", unit: "", limits: [Off, Off], words: "avoided parts of the cloud: {}",
+        value: |v| Some(v.avoided.len() as f64) },
 ];
 
 /// A limit that the user has set for a figure.
@@ -149,10 +180,16 @@ pub struct Threshold {
     limit: Limit,
 }
 
-impl FromStr for Threshold {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Threshold, String> {
+impl Threshold {
+    /// Reads `FIGURE=VALUE`. `parse_duration` reads a time with a unit.
+    ///
+    /// # Errors
+    ///
+    /// A sentence for the user, if the figure is unknown or the value does not fit it.
+    pub fn parse(
+        text: &str,
+        parse_duration: fn(&str) -> Result<Duration, String>,
+    ) -> Result<Threshold, String> {
         let (name, value) = text
             .split_once('=')
             .ok_or("write FIGURE=VALUE, such as late=100")?;
@@ -193,8 +230,29 @@ impl Figure {
     }
 }
 
-/// The state of a cluster, and the text for it: what is wrong, the worst first, then a summary and performance data.
-pub fn judge(vitals: &VitalsReply, warning: &[Threshold], critical: &[Threshold]) -> (State, String) {
+/// How a cluster is doing. It prints as a plugin's text: the reasons, a summary, and performance data.
+#[derive(Clone, Debug)]
+pub struct Verdict {
+    /// The state of the worst figure.
+    pub state: State,
+    /// What is wrong, the worst first, and then the causes. Risks and avoided parts are named also under OK.
+    pub reasons: Vec<String>,
+    summary: String,
+    data: Vec<String>,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for reason in &self.reasons {
+            // A plugin's text is one line, which ends at the first bar.
+            write!(f, "{}; ", reason.replace(['|', '\n'], " "))?;
+        }
+        write!(f, "{} | {}", self.summary, self.data.join(" "))
+    }
+}
+
+/// Judges a cluster. The thresholds replace the defaults of their figures.
+pub fn judge(vitals: &VitalsReply, warning: &[Threshold], critical: &[Threshold]) -> Verdict {
     let (mut problems, mut data) = (Vec::new(), Vec::new());
     for figure in &FIGURES {
         let Some(value) = (figure.value)(vitals) else {
@@ -219,115 +277,34 @@ pub fn judge(vitals: &VitalsReply, warning: &[Threshold], critical: &[Threshold]
     }
     problems.sort_by_key(|(state, _)| std::cmp::Reverse(*state));
     let state = problems.first().map_or(State::Ok, |(state, _)| *state);
-    let mut parts: Vec<String> = problems.into_iter().map(|(_, words)| words).collect();
-    parts.extend(
+    let mut reasons: Vec<String> = problems.into_iter().map(|(_, words)| words).collect();
+    reasons.extend(
         vitals
             .silent_servers
             .iter()
             .map(|id| format!("server {id} does not answer")),
     );
-    // A plugin's text is one line, which ends at the first bar.
     let causes = vitals
         .backup_failures
         .first()
         .into_iter()
         .chain(vitals.losses.first())
         .chain(vitals.alarms.iter().take(ALARMS_NAMED).map(|one| &one.text));
-    parts.extend(causes.map(|why| why.replace(['|', '\n'], " ")));
-    parts.push(format!(
+    reasons.extend(causes.cloned());
+    let widest = vitals.avoided.iter().take(AVOIDED_NAMED);
+    reasons.extend(widest.map(|avoided| format!("{} is avoided: {}", avoided.part, avoided.why)));
+    let summary = format!(
         "server {} leads, {} of {} answer; workers: {}, waiting photos: {}",
         vitals.leader,
         vitals.servers.saturating_sub(vitals.silent_servers.len() as u64),
         vitals.servers,
         vitals.workers,
         vitals.photos_waiting
-    ));
-    (state, format!("{} | {}", parts.join("; "), data.join(" ")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn judged(vitals: &VitalsReply, warning: &str, critical: &str) -> (State, String) {
-        let parse = |text: &str| -> Vec<Threshold> {
-            text.split_terminator(',')
-                .map(|one| one.parse().unwrap())
-                .collect()
-        };
-        judge(vitals, &parse(warning), &parse(critical))
-    }
-
-    #[test]
-    fn one_silent_server_is_a_warning_unless_the_user_says_otherwise() {
-        let mut vitals = VitalsReply {
-            leader: 1,
-            servers: 3,
-            ..VitalsReply::default()
-        };
-        assert_eq!(judged(&vitals, "", "").0, State::Ok);
-        vitals.silent_servers.push(3);
-        let (state, text) = judged(&vitals, "", "");
-        assert_eq!(state, State::Warning);
-        assert!(
-            text.contains("server 3 does not answer; server 1 leads, 2 of 3 answer"),
-            "{text}"
-        );
-        assert!(
-            text.contains("| silent_servers=1;0;;0 late=0;0;1000;0 "),
-            "{text}"
-        );
-        assert_eq!(judged(&vitals, "silent_servers=off", "").0, State::Ok);
-        assert_eq!(judged(&vitals, "", "silent_servers=0").0, State::Critical);
-    }
-
-    #[test]
-    fn no_backup_at_all_is_older_than_any_limit() {
-        let mut vitals = VitalsReply::default();
-        let (state, text) = judged(&vitals, "backup=26h", "");
-        assert_eq!(state, State::Warning);
-        assert!(
-            text.contains("none is known") && !text.contains("backup="),
-            "{text}"
-        );
-        vitals.backup_age_us = Some(3_600_000_000);
-        let (state, text) = judged(&vitals, "backup=26h", "");
-        assert_eq!(state, State::Ok);
-        assert!(text.contains("backup=3600s;93600;;0"), "{text}");
-    }
-
-    #[test]
-    fn the_worst_problem_comes_first() {
-        let vitals = VitalsReply {
-            photos_late: 1,
-            authority_left_us: Some(1),
-            ..VitalsReply::default()
-        };
-        let (state, text) = judged(&vitals, "workers=1:", "");
-        assert_eq!(state, State::Critical);
-        assert!(
-            text.starts_with("an authority expires") && text.contains("; late photos: 1; workers: 0;"),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn a_loss_is_critical_and_named() {
-        let vitals = VitalsReply {
-            lost: 1,
-            losses: vec!["a photo is lost: north/1".into()],
-            ..VitalsReply::default()
-        };
-        let (state, text) = judged(&vitals, "", "");
-        assert!(state == State::Critical && text.contains("north/1"), "{text}");
-    }
-
-    #[test]
-    fn bad_thresholds_are_refused() {
-        for bad in [
-            "late", "soon=1", "late=", "late=-1", "late=nan", "late=5m", "backup=x", "token=7d",
-        ] {
-            assert!(bad.parse::<Threshold>().is_err(), "{bad}");
-        }
+    );
+    Verdict {
+        state,
+        reasons,
+        summary,
+        data,
     }
 }
