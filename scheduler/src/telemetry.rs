@@ -212,7 +212,7 @@ pub(crate) fn cloud_call(call: &CloudCall, outcome: &CloudOutcome, took: Duratio
         CloudOutcome::Lacked => "lacked",
         CloudOutcome::Retry { .. } => "retry",
         CloudOutcome::Refused { .. } => "refused",
-        CloudOutcome::Unknown | CloudOutcome::PartlyListed(_) => "unknown",
+        CloudOutcome::Unknown | CloudOutcome::Failed { .. } | CloudOutcome::PartlyListed(_) => "unknown",
     };
     counter!("rebound_cloud_calls_total", "call" => what, "outcome" => outcome).increment(1);
     histogram!("rebound_cloud_call_seconds", "call" => what).record(took.as_secs_f64());

@@ -246,6 +246,7 @@ pub fn answer(asked: &Fields, outcome: &CloudOutcome) -> Result<String, Refusal>
             let words = "Request limit exceeded.".to_owned();
             Err((StatusCode::SERVICE_UNAVAILABLE, "RequestLimitExceeded", words))
         }
+        CloudOutcome::Failed { why } => Err((StatusCode::SERVICE_UNAVAILABLE, "Unavailable", why.clone())),
         CloudOutcome::Unknown => {
             let words = "An internal error has occurred".to_owned();
             Err((StatusCode::INTERNAL_SERVER_ERROR, "InternalError", words))

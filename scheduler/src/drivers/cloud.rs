@@ -11,7 +11,8 @@ pub mod ec2;
 pub mod local;
 
 /// A provider of machines. It must support several calls at once. [`CloudOutcome`] defines what each outcome promises:
-/// an implementation that cannot prove that nothing happened must return [`CloudOutcome::Unknown`].
+/// an implementation that cannot prove that nothing happened must return [`CloudOutcome::Failed`], or
+/// [`CloudOutcome::Unknown`] if it has no error.
 #[tonic::async_trait]
 pub trait Cloud: Send + Sync + 'static {
     /// Makes this call to the cloud and returns its outcome. The implementation must limit how long it waits.

@@ -97,14 +97,14 @@ impl Ec2 {
         }
         let errors = answer.errors().len();
         match refused.pop() {
-            _ if started.is_empty() && lacked.is_empty() && !is_throttled => Err(RequestFailure {
-                meaning: ErrorClass::Unknown,
-                why: "EC2's answer to a launch contains neither machines nor errors".to_owned(),
-            }),
             // All errors in EC2's answer were refusals, and no machine started.
             Some(why) if started.is_empty() && refused.len() + 1 == errors => Err(RequestFailure {
                 meaning: ErrorClass::Refused,
                 why,
+            }),
+            _ if started.is_empty() && lacked.is_empty() && !is_throttled => Err(RequestFailure {
+                meaning: ErrorClass::Unknown,
+                why: "EC2's answer to a launch contains neither machines nor errors".to_owned(),
             }),
             _ => Ok(CloudOutcome::Launched { started, lacked }),
         }

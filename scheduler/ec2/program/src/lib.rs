@@ -104,7 +104,7 @@ impl RequestFailure {
             ErrorClass::Refused => CloudOutcome::Refused { why: self.why },
             // The outcome for missing capacity must name the requested machines, which only the caller knows. So the
             // caller must handle `Lacks` itself; here it counts as an unknown outcome.
-            ErrorClass::Lacks(_) | ErrorClass::Unknown => CloudOutcome::Unknown,
+            ErrorClass::Lacks(_) | ErrorClass::Unknown => CloudOutcome::Failed { why: self.why },
         }
     }
 }
@@ -165,7 +165,7 @@ impl Ec2 {
             return match call {
                 // An earlier leader may have had this region in its configuration, and may already have made this
                 // launch. So the outcome is unknown.
-                CloudCall::Launch { .. } => CloudOutcome::Unknown,
+                CloudCall::Launch { .. } => CloudOutcome::Failed { why },
                 _ => CloudOutcome::Refused { why },
             };
         };
@@ -191,7 +191,7 @@ impl Ec2 {
                         why = failed.why,
                         "EC2 gave no list; asking for known machines zone by zone"
                     );
-                    Ok(own.list_known(known).await)
+                    own.list_known(known).await.ok_or(failed)
                 }
                 listed => listed,
             },

@@ -35,6 +35,8 @@ const TAKEN_BACK: [&str; 4] = [
     "Server.InsufficientInstanceCapacity",
     "Server.InternalError",
 ];
+/// EC2's state reason for a machine that a call has stopped or terminated.
+const ASKED_FOR: &str = "Client.UserInitiatedShutdown";
 
 /// A change that one request applies to several machines.
 #[derive(Clone, Copy)]
@@ -79,7 +81,13 @@ impl RegionClient {
                 _ => return Err(failed),
             }
         }
-        last
+        last.map_err(|mut failed| {
+            // Only a person can lift a machine's protection, and she needs EC2's words for that.
+            if failed.why.starts_with("OperationNotPermitted") {
+                failed.meaning = ErrorClass::Refused;
+            }
+            failed
+        })
     }
 
     async fn request_change(&self, change: Change, ids: Vec<String>) -> Result<(), RequestFailure> {
@@ -142,7 +150,8 @@ impl RegionClient {
     }
 
     /// Describes the machines in `known` zone by zone, and leaves out those about which EC2 does not answer.
-    pub(super) async fn list_known(&self, known: &BTreeMap<String, Vec<InstanceId>>) -> CloudOutcome {
+    /// `None` if that leaves none.
+    pub(super) async fn list_known(&self, known: &BTreeMap<String, Vec<InstanceId>>) -> Option<CloudOutcome> {
         let mut all = Vec::new();
         for (zone, machines) in known {
             let why = match timeout(ZONE_TIMEOUT, self.describe(machines, &mut all)).await {
@@ -152,7 +161,7 @@ impl RegionClient {
             };
             tracing::warn!(zone, why, "the machines of a zone cannot be listed");
         }
-        CloudOutcome::PartlyListed(all)
+        (!all.is_empty()).then_some(CloudOutcome::PartlyListed(all))
     }
 
     async fn describe(
@@ -193,6 +202,9 @@ impl RegionClient {
         let changed = one.state_transition_reason().and_then(changed_at).or_else(now);
         let state = one.state().and_then(|state| state.name())?;
         let reason = one.state_reason().and_then(|reason| reason.code());
+        let words = one
+            .state_reason()
+            .and_then(|reason| reason.message().or(reason.code()));
         let ended = matches!(
             state,
             InstanceStateName::ShuttingDown | InstanceStateName::Terminated
@@ -210,6 +222,10 @@ impl RegionClient {
                 instance_type,
             },
             launch,
+            reason: words
+                .filter(|_| reason != Some(ASKED_FOR))
+                .unwrap_or_default()
+                .to_owned(),
             running: since.filter(|_| *state == InstanceStateName::Running),
             stopped: changed.filter(|_| *state == InstanceStateName::Stopped),
             ended: changed

@@ -143,7 +143,7 @@ async fn what_ec2_says_of_a_launch_that_failed_is_told_apart() {
             "(\"euw1-az1\", \"c5.large\", Capacity)",
         ),
         (fleet(&invalid("The image does not exist."), ""), "Refused"),
-        (fleet("", ""), "Unknown"),
+        (fleet("", ""), "Failed"),
         (
             fleet(&lacks("MaxSpotInstanceCountExceeded", "subnet-0a"), ""),
             "Quota",
@@ -160,7 +160,7 @@ async fn what_ec2_says_of_a_launch_that_failed_is_told_apart() {
         ),
         (
             fleet(&lacks("InsufficientInstanceCapacity", "subnet-0c"), ""),
-            "Unknown",
+            "Failed",
         ),
         (
             refuses(500, "InsufficientInstanceCapacity"),
@@ -169,12 +169,17 @@ async fn what_ec2_says_of_a_launch_that_failed_is_told_apart() {
         (refuses(503, "RequestLimitExceeded"), "Retry { after: 1000000 }"),
         (refuses(403, "UnauthorizedOperation"), "Refused"),
         (refuses(400, "InvalidLaunchTemplateId.NotFound"), "Refused"),
-        (refuses(400, "IdempotentInstanceTerminated"), "Unknown"),
-        (refuses(400, "IdempotentParameterMismatch"), "Unknown"),
-        (refuses(500, "InternalError"), "Unknown"),
-        (Answer::Says(200, "<what".to_owned()), "Unknown"),
-        (Answer::Says(403, "<html>a proxy</html>".to_owned()), "Unknown"),
-        (Answer::Lost, "Unknown"),
+        (refuses(400, "IdempotentInstanceTerminated"), "Failed"),
+        (refuses(400, "IdempotentParameterMismatch"), "Failed"),
+        (refuses(500, "InternalError"), "Failed { why: \"InternalError: "),
+        // A refusal counts also if it names no known subnet.
+        (
+            fleet(&lacks("Blocked", "subnet-0c"), ""),
+            "Refused { why: \"Blocked: none\" }",
+        ),
+        (Answer::Says(200, "<what".to_owned()), "Failed"),
+        (Answer::Says(403, "<html>a proxy</html>".to_owned()), "Failed"),
+        (Answer::Lost, "Failed"),
     ];
     let (answers, expected): (Vec<_>, Vec<_>) = cases.into_iter().unzip();
     let wire = Wire::start(answers).await;
@@ -199,8 +204,13 @@ async fn what_is_not_in_the_table_is_never_asked_for() {
     }
     // This server's configuration has no subnet for this zone. The outcome is still unknown, because an earlier leader
     // with another configuration may already have made the launch.
-    assert_eq!(ec2.call(&launch(&["euw1-az3"])).await, CloudOutcome::Unknown);
-    assert_eq!(ec2.call(&arm).await, CloudOutcome::Unknown);
+    for (call, lack) in [(launch(&["euw1-az3"]), "no subnet"), (arm, "no image")] {
+        let outcome = ec2.call(&call).await;
+        assert!(
+            matches!(&outcome, CloudOutcome::Failed { why } if why.contains(lack)),
+            "{outcome:?}"
+        );
+    }
     let elsewhere = CloudCall::List {
         region: "us-east-1".to_owned(),
         known: BTreeMap::new(),
@@ -276,7 +286,7 @@ async fn each_code_that_ec2_documents_means_what_it_says() {
             &["AuthFailure", "Blocked", "OptInRequired", "InvalidAMIID.NotFound"],
         ),
         (
-            "Unknown",
+            "Failed",
             &[
                 "IdempotentInstanceTerminated",
                 "IdempotentParameterMismatch",
@@ -448,6 +458,45 @@ async fn while_a_zone_is_disrupted_the_machines_of_the_others_are_listed_by_thei
         .iter()
         .map(|one| one.get("InstanceId.1").map(String::as_str));
     assert_eq!(ids.collect::<Vec<_>>(), [None, Some("i-1"), Some("i-2")]);
+}
+
+#[tokio::test]
+async fn ec2s_words_about_machines_are_passed_on() {
+    let ended = |code: &str| {
+        let more = format!(
+            "<subnetId>subnet-0b</subnetId><stateReason><code>{code}</code><message>a key</message></stateReason>"
+        );
+        instance("i-1", "terminated", &[("rebound-launch", "7")], &more)
+    };
+    let both = ended("Client.InvalidKMSKey.InvalidState") + &ended("Client.UserInitiatedShutdown");
+    let down = || refuses(503, "Unavailable");
+    let wire = Wire::start([
+        instances("", &both),
+        down(),
+        down(),
+        refuses(400, "OperationNotPermitted"),
+    ])
+    .await;
+    let ec2 = ec2(&wire).await;
+    let (region, machines) = (REGION.to_owned(), vec![InstanceId("i-1".to_owned())]);
+    let list = CloudCall::List {
+        region: region.clone(),
+        known: [("euw1-az2".to_owned(), machines.clone())].into(),
+    };
+    let CloudOutcome::Listed(found) = ec2.call(&list).await else {
+        panic!("no list");
+    };
+    assert_eq!([&found[0].reason, &found[1].reason], ["a key", ""]);
+    for (call, expected) in [
+        (list, "Failed { why: \"Unavailable: "),
+        (
+            CloudCall::Terminate { region, machines },
+            "Refused { why: \"OperationNotPermitted: ",
+        ),
+    ] {
+        let outcome = format!("{:?}", ec2.call(&call).await);
+        assert!(outcome.starts_with(expected), "{outcome}");
+    }
 }
 
 fn prices(next: &str, rows: &[(&str, &str, &str)]) -> Answer {

@@ -259,7 +259,7 @@ impl Cloud for Ec2 {
             }
             Err(CallError::Unknown(why)) => {
                 tracing::warn!(why, "the outcome of a call to EC2 is unknown");
-                CloudOutcome::Unknown
+                CloudOutcome::Failed { why }
             }
         }
     }

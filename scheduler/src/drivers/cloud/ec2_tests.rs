@@ -26,6 +26,11 @@ fn setup() -> Setup {
     }
 }
 
+fn ended_early() -> CloudOutcome {
+    let why = "rebound-ec2 ended before it answered".to_owned();
+    CloudOutcome::Failed { why }
+}
+
 fn ends() -> CloudCall {
     CloudCall::Terminate {
         region: "eu-west-1".to_owned(),
@@ -40,7 +45,7 @@ async fn a_program_that_ends_leaves_the_call_unknown_and_is_started_again() {
     let script = "read setup; read question; if [ ! -e \"$0.met\" ]; then touch \"$0.met\"; exit 1; fi\n\
                   echo '{\"id\":1,\"answer\":{\"Done\":{\"Retry\":{\"after\":7}}}}'; read more";
     let ec2 = Ec2::start_program(&program(dir.path(), script), setup()).expect("it starts");
-    assert_eq!(ec2.call(&ends()).await, CloudOutcome::Unknown);
+    assert_eq!(ec2.call(&ends()).await, ended_early());
     assert_eq!(ec2.call(&ends()).await, CloudOutcome::Retry { after: 7 });
 }
 
@@ -75,7 +80,7 @@ async fn a_program_that_talks_nonsense_is_not_believed() {
         &program(dir.path(), "read setup; read question; echo hello; read more"),
         setup(),
     );
-    assert_eq!(ec2.expect("it starts").call(&ends()).await, CloudOutcome::Unknown);
+    assert_eq!(ec2.expect("it starts").call(&ends()).await, ended_early());
 }
 
 #[tokio::test]

@@ -95,7 +95,9 @@ impl Cloud for Local {
         match timeout(CALL_TIMEOUT, asked).await {
             Ok(Ok(answer)) => serde_json::from_slice(&answer).unwrap_or_else(|error| {
                 tracing::warn!(%error, "the cloud's answer is not valid");
-                CloudOutcome::Unknown
+                CloudOutcome::Failed {
+                    why: error.to_string(),
+                }
             }),
             Ok(Err(CallError::Unsent(why))) => {
                 tracing::warn!(why, "the cloud was not reached");
@@ -103,9 +105,11 @@ impl Cloud for Local {
             }
             Ok(Err(CallError::Unknown(why))) => {
                 tracing::warn!(why, "the outcome of a call to the cloud is unknown");
-                CloudOutcome::Unknown
+                CloudOutcome::Failed { why }
             }
-            Err(_) => CloudOutcome::Unknown,
+            Err(_) => CloudOutcome::Failed {
+                why: "no answer in time".to_owned(),
+            },
         }
     }
 
