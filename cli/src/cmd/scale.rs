@@ -1,7 +1,7 @@
 //! `rebound scale`: the machines that the cluster buys, the reasons for them, and what holds purchases up.
 
 use clap::Subcommand;
-use rebound_api::fleet::{FleetView, QuarterView, QuotaDelayView, UncappedView, VcpuQuotaView};
+use rebound_api::fleet::{AvoidedView, FleetView, QuarterView, QuotaDelayView, UncappedView, VcpuQuotaView};
 use rebound_api::rolls::SizeView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
@@ -12,6 +12,9 @@ use rebound_proto::v1::{ForecastReply, Foresight, ScaleStatusReply};
 use super::events;
 use super::explain;
 use super::set::{self, SetArgs};
+
+/// How many avoided parts the text of `status` names.
+const AVOIDED_SHOWN: usize = 12;
 
 /// The subcommands of `rebound scale`.
 #[derive(Debug, Subcommand)]
@@ -53,7 +56,7 @@ pub enum ScaleCommand {
         #[arg(long, value_name = "TEXT")]
         why: String,
     },
-    /// End a freeze and release a brake: launches go on
+    /// End a freeze, release a brake, and forget which parts of the cloud have failed: launches go on
     Thaw,
 }
 
@@ -214,6 +217,9 @@ fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
                 ),
             );
         }
+        for words in avoided_lines(&shown.avoided) {
+            row("avoided", words);
+        }
         if let Some(lifted) = &shown.without_caps {
             row("without caps", uncapped_words(lifted));
         }
@@ -303,4 +309,51 @@ fn forecast(ctx: &mut Context, reply: &ForecastReply) -> Result<(), Failure> {
         _ => "Nothing is bought for forecasts: foresight = \"act\" does.",
     });
     Ok(())
+}
+
+fn avoided_lines(parts: &[AvoidedView]) -> Vec<String> {
+    let line = |avoided: &AvoidedView| {
+        let (since, retry) = (to_the_second(&avoided.since), to_the_second(&avoided.retry_at));
+        let AvoidedView { part, why, tries, .. } = avoided;
+        format!(
+            "{part} since {since}: {why}; failed tries: {tries}; tried again from {retry}, if machines are wanted"
+        )
+    };
+    let mut lines: Vec<String> = parts.iter().take(AVOIDED_SHOWN).map(line).collect();
+    if parts.len() > AVOIDED_SHOWN {
+        lines.push(format!(
+            "and {} more; `-o json` has all",
+            parts.len() - AVOIDED_SHOWN
+        ));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use rebound_proto::v1::AvoidedPart;
+
+    use super::*;
+
+    #[test]
+    fn the_status_says_what_is_avoided_why_and_until_when() {
+        let zone = AvoidedPart {
+            part: "zone a".into(),
+            why: "Blocked:\nno".into(),
+            tries: 2,
+            since_us: 1_000_000,
+            retry_us: 60_500_000,
+        };
+        let reply = ScaleStatusReply {
+            avoided: vec![zone; 14],
+            ..ScaleStatusReply::default()
+        };
+        let lines = avoided_lines(&FleetView::from(&reply).avoided);
+        assert_eq!(
+            lines[0],
+            "zone a since 1970-01-01T00:00:01Z: Blocked: no; failed tries: 2; \
+             tried again from 1970-01-01T00:01:00Z, if machines are wanted"
+        );
+        assert_eq!(lines[12..], ["and 2 more; `-o json` has all"]);
+    }
 }

@@ -2,8 +2,9 @@
 
 use rebound_core::plan::quota::raise_command;
 use rebound_core::types::MicroUsd;
-use rebound_proto::v1::{Asleep, ForecastReply, Lifted, Machine, ScaleStatusReply, VcpuQuota};
-use serde::Serialize;
+use rebound_proto::v1::{Asleep, AvoidedPart, ForecastReply, Lifted, Machine, ScaleStatusReply, VcpuQuota};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::policy::{DryRunTotalsView, mode_name};
 use crate::pools::pool_text;
@@ -18,6 +19,7 @@ pub struct FleetView {
     pub frozen: Option<FreezeView>,
     pub brake: Option<String>,
     pub short: Option<ShortfallView>,
+    pub avoided: Vec<AvoidedView>,
     pub without_caps: Option<UncappedView>,
     pub quotas: Vec<VcpuQuotaView>,
     pub quota_delay: Option<QuotaDelayView>,
@@ -55,6 +57,7 @@ impl From<&ScaleStatusReply> for FleetView {
         });
         FleetView {
             short,
+            avoided: reply.avoided.iter().map(AvoidedView::from).collect(),
             without_caps: reply.lifted.as_ref().map(UncappedView::of),
             quotas: reply.quotas.iter().map(VcpuQuotaView::from).collect(),
             quota_delay: reply.quota_delay.map(|delay| QuotaDelayView {
@@ -87,6 +90,33 @@ impl From<&ScaleStatusReply> for FleetView {
             server_size: reply.server_size.as_ref().map(SizeView::from),
             asleep: reply.asleep.iter().map(SleepView::from).collect(),
             machines: reply.machines.iter().map(|one| machine(reply, one)).collect(),
+        }
+    }
+}
+
+/// A part of the cloud in which something has failed, and nothing has worked since.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = AvoidedPart)]
+pub struct AvoidedView {
+    /// Such as `zone euw1-az1`.
+    pub part: String,
+    /// The last failure, with the cloud's own words if it gave some.
+    pub why: String,
+    /// How many tries in a row have failed.
+    pub tries: u32,
+    pub since: String,
+    /// From then on the cluster buys one machine there as a probe, but only while it wants machines.
+    pub retry_at: String,
+}
+
+impl From<&AvoidedPart> for AvoidedView {
+    fn from(avoided: &AvoidedPart) -> Self {
+        AvoidedView {
+            part: clean(&avoided.part),
+            why: clean(&avoided.why),
+            tries: avoided.tries,
+            since: time(avoided.since_us),
+            retry_at: time(avoided.retry_us),
         }
     }
 }

@@ -224,7 +224,7 @@ mod tests {
             ..rebound_proto::v1::Job::default()
         };
         let scale = ScaleStatusReply {
-            brake: "3 machines in a row of template 2 never joined".into(),
+            brake: "600 launches within an hour".into(),
             ..ScaleStatusReply::default()
         };
         let said = of_job(&JobView::from(job.clone()), Some(&scale)).join("\n");
@@ -232,7 +232,7 @@ mod tests {
             said.contains("None of its photos are with a worker: no worker"),
             "{said}"
         );
-        assert!(said.contains("a brake is on: 3 machines"), "{said}");
+        assert!(said.contains("a brake is on: 600 launches"), "{said}");
         let done = rebound_proto::v1::Job {
             waiting: 0,
             succeeded: 10,

@@ -76,7 +76,7 @@ async fn freeze(caller: Caller, Json(body): Json<NewFreeze>) -> Result<StatusCod
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// End a freeze, and release a brake
+/// End a freeze, release a brake, and forget which parts of the cloud have failed
 #[utoipa::path(post, path = "/v1/fleet/thaw", tag = "fleet",
     responses((status = 204, description = "Done")))]
 async fn thaw(caller: Caller) -> Result<StatusCode, Problem> {

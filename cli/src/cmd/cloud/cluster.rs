@@ -162,9 +162,9 @@ mod tests {
                 .contains("ada has frozen")
         );
         assert!(
-            says(|now| now.brake = "never_joined".into())
+            says(|now| now.brake = "600 launches".into())
                 .unwrap_err()
-                .contains("never_joined")
+                .contains("600 launches")
         );
         let none = says(|now| now.policy.as_mut().unwrap().caps = Some(v1::SpendCaps::default()));
         assert!(none.unwrap_err().contains("allow no machine"));

@@ -200,7 +200,14 @@ fn obstacle(job: &v1::Job, status: &v1::ScaleStatusReply, watched: &Watched) -> 
         .filter(|launch| launch.got == 0)
         .into_iter()
         .flat_map(|launch| launch.hindered.iter().chain([&launch.outcome]));
-    let reasons = of_launch.chain([&status.brake, &status.short, &job.waiting_for]);
+    let widest = status
+        .avoided
+        .first()
+        .filter(|avoided| !status.short.contains(&avoided.why));
+    let avoided = widest.map(|avoided| format!("{} is avoided: {}", avoided.part, avoided.why));
+    let reasons = of_launch
+        .chain(&avoided)
+        .chain([&status.brake, &status.short, &job.waiting_for]);
     let all: Vec<&str> = [&reached]
         .into_iter()
         .chain(reasons)
