@@ -27,12 +27,12 @@ locals {
         metrics    = tomap({ failures = merge(local.leader, { name = "BackupFailures", stat = "Maximum" }) })
       }
       needs-attention = {
-        says       = "A limit is 80 % used, settings differ between servers, or something keeps failing. Run `rebound check`."
+        says       = "The cluster's verdict is not OK: for example, photos are late or a limit is near. Run `rebound check`."
         expression = "level", limit = 0, minutes = 10
         metrics    = tomap({ level = merge(local.leader, { name = "AlarmLevel", stat = "Maximum" }) })
       }
       limit-reached = {
-        says       = "A quota, a disk or a memory is full. Run `rebound check`."
+        says       = "The cluster's verdict is CRITICAL: for example, photos are not read, a brake is on or a limit is reached. Run `rebound check`."
         expression = "level", limit = 1, minutes = 5
         metrics    = tomap({ level = merge(local.leader, { name = "AlarmLevel", stat = "Maximum" }) })
       }
@@ -61,7 +61,7 @@ locals {
       metrics    = tomap({ dead = { namespace = "AWS/SQS", dimensions = { QueueName = queue.name }, name = "ApproximateNumberOfMessagesVisible", stat = "Maximum" } })
     } },
     { for queue in aws_sqs_queue.photos : "photos-wait" => {
-      says       = "Photos have waited in the queue for half an hour. Run `rebound check`."
+      says       = "The cluster has left a message in the queue ${queue.name} for half an hour. Run `rebound check`."
       expression = "age", limit = 1800, minutes = 5
       metrics    = tomap({ age = { namespace = "AWS/SQS", dimensions = { QueueName = queue.name }, name = "ApproximateAgeOfOldestMessage", stat = "Maximum" } })
     } if var.sleep == null },

@@ -393,7 +393,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: c, severity: critical}
             exp_annotations:
-              summary: A brake stops all launches until a person releases it
+              summary: A brake stops all launches
               runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundbraked
   - name: ReboundBraked stays quiet
     interval: 1m
@@ -762,3 +762,57 @@ tests:
             exp_annotations:
               summary: There has been no backup for more than a day
               runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundbackupold
+
+  - name: ReboundCheckWarning fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="b"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundCheckWarning
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: warning}
+            exp_annotations:
+              summary: The cluster's verdict is not OK
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundcheckwarning
+  - name: ReboundCheckWarning stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="a"}', values: '0x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="b"}', values: '1x120'}
+    alert_rule_test:
+      - alertname: ReboundCheckWarning
+        eval_time: 30m
+        exp_alerts: []
+
+  - name: ReboundCheckCritical fires
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="a"}', values: '2x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="b"}', values: '2x120'}
+    alert_rule_test:
+      - alertname: ReboundCheckCritical
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: critical}
+            exp_annotations:
+              summary: The cluster's verdict is CRITICAL
+              runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundcheckcritical
+  - name: ReboundCheckCritical stays quiet
+    interval: 1m
+    input_series:
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_leader{job="rebound",cluster="c",instance="b"}', values: '0x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="a"}', values: '1x120'}
+      - {series: 'rebound_alarm_level{job="rebound",cluster="c",instance="b"}', values: '2x120'}
+    alert_rule_test:
+      - alertname: ReboundCheckCritical
+        eval_time: 30m
+        exp_alerts: []

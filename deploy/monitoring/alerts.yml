@@ -139,7 +139,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A brake stops all launches until a person releases it
+          summary: A brake stops all launches
           runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundbraked
 
       - alert: ReboundFrozen
@@ -252,3 +252,19 @@ groups:
         annotations:
           summary: A program's token expires within 7 days
           runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundtokenexpires
+
+      - alert: ReboundCheckWarning
+        expr: max by (cluster) (rebound_alarm_level and on (instance) rebound_leader == 1) >= 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster's verdict is not OK
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundcheckwarning
+
+      - alert: ReboundCheckCritical
+        expr: max by (cluster) (rebound_alarm_level and on (instance) rebound_leader == 1) >= 2
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster's verdict is CRITICAL
+          runbook_url: file:///opt/rebound/docs/MONITORING.md#reboundcheckcritical

@@ -323,6 +323,7 @@ impl Node {
                     let _ = answering.send(telemetry::Reading {
                         vitals: self.replica.vitals(),
                         alarms: self.roster.conditions().alarms(),
+                        verdict: self.roster.conditions().verdict(self.roster.own()),
                         others: self.roster.others(),
                         silent: self.peers.out_of_reach().into_keys().collect(),
                     });

@@ -36,7 +36,7 @@ use crate::drivers::store::StoreError;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
 use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
-use crate::tasks::{alarms, backups, cloudwatch, notices, roll};
+use crate::tasks::{alarms, backups, cloudwatch, notices, roll, verdict};
 use crate::telemetry;
 
 mod account;
@@ -183,7 +183,7 @@ impl Server {
         };
         tokio::spawn(run_duties(shelf.clone(), sources.clone(), handle.watch_leader()));
         tokio::spawn(shelf.make_reports(ordered));
-        let samples = Samples::new(&config.data_dir, &peers);
+        let samples = Samples::new(&config.data_dir, &peers, roster.clone());
         tokio::spawn(service.sample_map(samples, handle.watch_leader()));
         let drivers = Drivers {
             jobs,
@@ -198,6 +198,11 @@ impl Server {
         let node = Node::new(replica, policy, clock, drivers, senders, inbox);
         let node = tokio::spawn(node.run());
 
+        tokio::spawn(verdict::publish(
+            Arc::downgrade(&service),
+            handle.clone(),
+            roster.clone(),
+        ));
         let auditing = service.clone();
         tokio::spawn(async move { auditing.write_audit_queue().await });
         for queue in &config.queue {

@@ -6,3 +6,4 @@ pub mod cloudwatch;
 pub mod market;
 pub mod notices;
 pub mod roll;
+pub mod verdict;

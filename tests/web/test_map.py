@@ -280,6 +280,18 @@ def test_a_monitor_sees_all_and_has_no_actions(cluster: Cluster, environment: st
     expect(panel(page, "Are we in time?")).to_contain_text("5 waiting")
 
 
+def test_each_servers_map_has_the_leaders_verdict(new_cluster: Callable[..., Cluster], desktop: Page) -> None:
+    cluster, page = new_cluster(workers=0), desktop
+    assert cluster.balancer
+    leader = cluster.leader()
+    cluster.balancer.urls.sort(key=lambda url: url == leader.url)
+    open_map(page, cluster, "monitor")
+    submit(cluster, "default", 1001, deadline_seconds=1)
+    until("the verdict", lambda: "Late photos: 1001." in panel(page, "Health").inner_text())
+    expect(panel(page, "Health")).to_contain_text("CRITICAL")
+    expect(panel(page, "Avoided")).to_contain_text("No part of the cloud")
+
+
 def test_a_table_works_by_keyboard(cluster: Cluster, environment: str, desktop: Page) -> None:
     page = desktop
     for photos in range(1, 13):

@@ -243,6 +243,7 @@ def test_check_follows_a_cluster_down_and_a_backup_is_remembered(tmp_path: Path)
         second = market.leader()
         silent = f'rebound_server_silent{{server="{first}"}}'
         eventually("the leader's metrics to name the dead server", lambda: market.value(second, silent) == 1)
+        eventually("the same verdict in the metrics", lambda: market.value(second, "rebound_alarm_level") == 1)
 
         market.kill(second)
         (last,) = market.pids

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::decisions::ReasonView;
+use crate::fleet::AvoidedView;
 use crate::sentences::reason_lines;
 use crate::text::{clean, text_opt, time};
 
@@ -43,6 +44,10 @@ pub struct Frame {
     pub mode: Option<String>,
     pub threshold: Option<Threshold>,
     pub holds: Vec<Hold>,
+    /// None for an environment, and until the leader has told one.
+    pub verdict: Option<Verdict>,
+    /// The 20 widest parts of the cloud that are avoided. Empty for an environment.
+    pub avoided: Vec<AvoidedView>,
     pub regions: Vec<Region>,
     pub servers: Vec<Server>,
     pub pools: Vec<PoolRow>,
@@ -128,6 +133,16 @@ pub struct Threshold {
     pub low: f64,
 }
 
+/// What `rebound check` says with its default thresholds.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = MapVerdict)]
+pub struct Verdict {
+    /// `OK`, `WARNING` or `CRITICAL`.
+    pub state: String,
+    /// What is wrong, the worst first, and then the causes.
+    pub reasons: Vec<String>,
+}
+
 /// Something that keeps the cluster from buying machines.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = MapHold)]
@@ -182,7 +197,7 @@ pub struct PoolRow {
     /// Dollars an hour for one machine.
     pub price: Option<f64>,
     pub on_demand_price: Option<f64>,
-    /// `open`, `overpriced`, `closed` or `banned`. An environment sees every pool as open.
+    /// `open`, `avoided`, `overpriced`, `closed` or `banned`. An environment sees every pool as open.
     pub state: String,
     /// Why the pool is not open.
     pub why: Option<String>,

@@ -158,9 +158,11 @@ impl LiveMap {
             return Ok(None);
         }
         let before = self.latest.borrow().clone();
+        let leader = node.status().status.leader;
         let viewpoint = Viewpoint {
             own,
-            leader: node.status().status.leader,
+            leader,
+            verdict: leader.and_then(|leader| backend.verdict(leader)),
             out_of_reach: backend.out_of_reach(),
             age: freshness.and_then(|freshness| freshness.age),
             previous: before.as_ref().map(|before| before.sample.at),

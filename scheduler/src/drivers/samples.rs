@@ -12,11 +12,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use rebound_core::types::{ReplicaId, Time};
+use rebound_proto::v1;
 use rebound_service::backend::{MapBackend, SampleLog};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::files::absent;
 use super::peers::Peers;
+use super::peers::roster::Roster;
 
 /// The folder of the logs in the data directory.
 const FOLDER: &str = "map";
@@ -32,14 +34,16 @@ const FILES: usize = 8;
 pub struct Samples {
     folder: PathBuf,
     peers: Weak<Peers>,
+    roster: Arc<Roster>,
 }
 
 impl Samples {
     /// Touches no file yet.
-    pub fn new(data_dir: &Path, peers: &Arc<Peers>) -> Samples {
+    pub fn new(data_dir: &Path, peers: &Arc<Peers>, roster: Arc<Roster>) -> Samples {
         Samples {
             folder: data_dir.join(FOLDER),
             peers: Arc::downgrade(peers),
+            roster,
         }
     }
 }
@@ -48,6 +52,10 @@ impl MapBackend for Samples {
     fn out_of_reach(&self) -> BTreeMap<ReplicaId, String> {
         let peers = self.peers.upgrade();
         peers.map(|peers| peers.out_of_reach()).unwrap_or_default()
+    }
+
+    fn verdict(&self, leader: ReplicaId) -> Option<v1::ClusterVerdict> {
+        self.roster.conditions().verdict(leader)
     }
 
     fn open(&self, name: &'static str, keep: usize) -> Box<dyn SampleLog> {

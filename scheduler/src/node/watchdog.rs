@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rebound_alarms::{Alarms, Reminder};
-use rebound_core::codec::fleet::{describe_brake, describe_shortage};
+use rebound_core::codec::fleet::describe_brake;
+use rebound_core::codec::health::explain_shortage;
 use rebound_core::replica::{RaftRole, Replica, Status};
 use rebound_core::state::{Member, Role};
 use rebound_core::types::{Index, ReplicaId, Term};
@@ -192,16 +193,18 @@ fn of_leader(replica: &Replica, status: &Status) -> Vec<Fault> {
     }
     let control = state.control.stored();
     if let Some((brake, _)) = control.and_then(|control| control.brake.as_ref()) {
-        let message = "a brake stops all launches until `rebound scale thaw`";
+        let message = "a brake stops all launches; `rebound scale thaw` releases it";
         faults.push(fault("brake", LOGGED_ALREADY, message, describe_brake(brake)));
     }
-    if let Some((shortage, _)) = control.and_then(|control| control.shortage.as_ref()) {
+    if let Some(control) = control
+        && let Some((shortage, _)) = control.shortage
+    {
         let message = "photos will still be late: no machine may be bought for them";
         faults.push(fault(
             "shortage",
             LOGGED_ALREADY,
             message,
-            describe_shortage(shortage.why),
+            explain_shortage(shortage.why, &control.doubts),
         ));
     }
     faults

@@ -87,7 +87,7 @@ impl Monitor {
         }
         own.alarms.sort_by_key(|one| one.kind);
         own.alarms.truncate(ALARMS_MAX);
-        self.roster.conditions().record(self.roster.own(), own);
+        self.roster.conditions().renew(self.roster.own(), own);
         self.roster.conditions().alarms()
     }
 
@@ -180,7 +180,11 @@ impl Monitor {
             }
         }
         let settings = self.config.shared_settings();
-        v1::ServerCondition { settings, alarms }
+        v1::ServerCondition {
+            settings,
+            alarms,
+            verdict: None,
+        }
     }
 
     fn failure(&self, name: &str, detail: &str) -> v1::Alarm {

@@ -8,7 +8,6 @@ use rebound_alarms::Reminder;
 use rebound_aws::Access;
 use rebound_cloudwatch::{CloudWatch, Metric, SECONDS, Unit, monthly_usd, monthly_usd_by_the_minute};
 use rebound_core::types::{MicroUsd, SECOND};
-use rebound_proto::v1::alarm::Kind;
 use rebound_service::backend::{BackupHealth, Node as _};
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval};
@@ -65,13 +64,12 @@ pub async fn export(
             return;
         };
         let mut figures: Vec<Metric> = backups.summary().iter().flat_map(backup_metrics).collect();
-        // Without an alarm it is left out, and so costs nothing.
-        let alarms = roster.conditions().alarms();
-        let worst = alarms.iter().find(|one| one.kind() != Kind::Risk);
-        figures.extend(worst.map(|worst| Metric {
+        // OK is left out, and so costs nothing.
+        let verdict = roster.conditions().verdict(roster.own());
+        figures.extend(verdict.filter(|verdict| verdict.level > 0).map(|verdict| Metric {
             name: "AlarmLevel",
             unit: Unit::Count,
-            value: if worst.kind() == Kind::Full { 2.0 } else { 1.0 },
+            value: verdict.level.into(),
         }));
         if config.load {
             figures.extend(metrics(&now, sums, before.unwrap_or(sums)));

@@ -130,6 +130,10 @@ pub const GROUPS: &[Group] = groups! {
         Gauge rebound_braked;
         /// 1 while photos will be late and no machine may be bought
         Gauge rebound_short;
+        /// Regions, zones, families and other parts of the cloud that are avoided after a failure
+        Gauge rebound_parts_avoided;
+        /// The verdict of `rebound check`: 0 for OK, 1 for WARNING, 2 for CRITICAL. Only the leader has it
+        Gauge rebound_alarm_level;
         /// 1 for each limit that is `full`, each `quota`, `disk` or `memory` from 80 % on, `settings` that differ
         /// between servers, `failures`, and each `risk`. A series goes when its alarm ends
         Gauge rebound_alarm [kind, name, environment, servers];

@@ -7,6 +7,7 @@ use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use rebound_core::query::{Share, Usage, Vitals};
 use rebound_core::types::{MicroUsd, ReplicaId};
+use rebound_core::verdict::trouble_alarm;
 use rebound_proto::v1;
 
 /// Most pairs of environment and region with series of their own. The others count under the region `other`.
@@ -23,6 +24,8 @@ pub struct Reading {
     pub silent: Vec<ReplicaId>,
     /// The alarms of all servers that this one hears.
     pub alarms: Vec<v1::Alarm>,
+    /// Only a leader has one.
+    pub verdict: Option<v1::ClusterVerdict>,
 }
 
 impl Reading {
@@ -52,6 +55,13 @@ impl Reading {
         gauge!("rebound_frozen").set(u8::from(vitals.is_frozen));
         gauge!("rebound_braked").set(u8::from(vitals.is_braked));
         gauge!("rebound_short").set(u8::from(vitals.is_short));
+        gauge!("rebound_parts_avoided").set(vitals.doubts.0.len() as f64);
+        if let Some(verdict) = &self.verdict {
+            gauge!("rebound_alarm_level").set(verdict.level);
+        }
+        for trouble in &vitals.troubles {
+            add_alarm(&trouble_alarm(trouble));
+        }
         if let Some(workers) = vitals.unhealthy_workers {
             gauge!("rebound_workers_unhealthy").set(workers as f64);
         }

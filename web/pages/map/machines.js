@@ -32,7 +32,7 @@ const UNUSED_SHOWN = 12;
  */
 const TONES = {
   running: "info", booting: "info", starting: "info", pending: "info", serving: "good", done: "good",
-  noticed: "warn", overpriced: "warn", closed: "warn", banned: "bad", reclaimed: "bad", lost: "bad",
+  noticed: "warn", avoided: "warn", overpriced: "warn", closed: "warn", banned: "bad", reclaimed: "bad", lost: "bad",
 };
 
 /** @param {{state: string}} props */

@@ -10,6 +10,7 @@ import { Charts, MachinesChart } from "./charts.js";
 import { Environments, Servers } from "./cluster.js";
 import { Decisions, sentence } from "./decisions.js";
 import { useLive, usePast } from "./frames.js";
+import { Health } from "./health.js";
 import { Inventory } from "./inventory.js";
 import { Machines } from "./machines.js";
 import { useSeries } from "./series.js";
@@ -76,6 +77,7 @@ function Console({ view, role, live, problem }) {
     <div class="answers">
       ${isBlank ? html`<${NoFrame} problem=${past.problem} />` : html`<${Answers} key=${past.frame?.at} frame=${frame} />`}
     </div>
+    ${isCluster && html`<${Health} frame=${frame} />`}
     <div class="places ${isCluster ? "" : "two"}">
       <${World} frame=${frame} />
       <${Machines} frame=${frame} isLive=${!view.at} />

@@ -79,7 +79,7 @@ const TABLES = [
     name: "workers", title: "Workers", columns: WORKERS, sort: "since",
     states: "live pending booting serving draining noticed stopping stopped starting ending ended reclaimed left lost",
   },
-  { name: "pools", title: "Pools", columns: POOLS, sort: "machines", states: "open overpriced closed banned" },
+  { name: "pools", title: "Pools", columns: POOLS, sort: "machines", states: "open avoided overpriced closed banned" },
 ];
 
 /** @param {{view: View}} props */

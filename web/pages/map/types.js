@@ -15,6 +15,8 @@
  * @property {string | null} mode
  * @property {{high: number, low: number} | null} threshold
  * @property {{kind: string, since: string, words: string}[]} holds
+ * @property {{state: string, reasons: string[]} | null} [verdict] Older servers lack it.
+ * @property {Record<"part" | "why" | "retry_at", string>[]} [avoided] Older servers lack it.
  * @property {Region[]} regions
  * @property {{id: string, address: string, role: string, silent: string | null}[]} servers
  * @property {Pool[]} pools

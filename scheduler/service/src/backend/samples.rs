@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::io;
 
 use rebound_core::types::{ReplicaId, Time};
+use rebound_proto::v1;
 
 /// The server on which the map's samples are taken.
 pub trait MapBackend: Send + Sync + 'static {
     /// The servers that this one cannot exchange messages with, each with the reason.
     fn out_of_reach(&self) -> BTreeMap<ReplicaId, String>;
+    /// The verdict that this leader has told lately.
+    fn verdict(&self, leader: ReplicaId) -> Option<v1::ClusterVerdict>;
     /// Opens the log with this name, which keeps about the last `keep` samples. What cannot be read is left out. Blocks.
     fn open(&self, name: &'static str, keep: usize) -> Box<dyn SampleLog>;
 }

@@ -4,16 +4,20 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rebound_api::fleet::AvoidedView;
 use rebound_api::map::{
     Cost, Decision, Delays, Environment, Frame, Hold, Load, Place, PoolRow, Region, Server, Threshold,
-    pool_id,
+    Verdict, pool_id,
 };
 use rebound_api::text::{clean, time};
-use rebound_core::codec::fleet::{describe_brake, describe_shortage};
+use rebound_core::codec::fleet::describe_brake;
+use rebound_core::codec::health::{avoided, describe_doubt, describe_part, explain_shortage};
 use rebound_core::policy::Mode;
 use rebound_core::query::{Moment, Share, Usage};
 use rebound_core::state::{Control, Role};
 use rebound_core::types::{Market, MicroUsd, Pool, ReplicaId, SECOND, Time};
+use rebound_core::verdict::State;
+use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 
 use super::Audience;
@@ -24,6 +28,8 @@ use crate::context::PROBE_ENVIRONMENT;
 const POOLS_SHOWN: usize = 200;
 /// Environments in a frame: the busiest.
 const ENVIRONMENTS_SHOWN: usize = 100;
+/// Avoided parts in a frame: the widest.
+const AVOIDED_SHOWN: usize = 20;
 /// A longer pause between two samples is a gap, in seconds of real time.
 const PAUSE_MAX: u64 = 5;
 
@@ -31,6 +37,7 @@ const PAUSE_MAX: u64 = 5;
 pub(super) struct Viewpoint {
     pub own: ReplicaId,
     pub leader: Option<ReplicaId>,
+    pub verdict: Option<v1::ClusterVerdict>,
     pub out_of_reach: BTreeMap<ReplicaId, String>,
     /// How far the state may be behind.
     pub age: Option<Duration>,
@@ -101,6 +108,12 @@ impl Sample {
                 low: f64::from(threshold.low) / 1_000.0,
             }),
             holds: holds(&moment.control),
+            verdict: verdict(viewpoint),
+            avoided: avoided(&moment.control.doubts)
+                .iter()
+                .take(AVOIDED_SHOWN)
+                .map(AvoidedView::from)
+                .collect(),
             servers: servers(moment, viewpoint),
             environments: busiest(moment, &environments),
             decisions,
@@ -273,6 +286,15 @@ fn with_state(moment: &Moment, pool: &Pool, row: PoolRow) -> PoolRow {
     } else if let Some(since) = offer.overpriced {
         let why = "its price has been above the threshold since";
         ("overpriced", format!("{why} {}", second(since)))
+    } else if let Some((part, doubt)) = moment.control.doubts.of(pool).next() {
+        (
+            "avoided",
+            clean(&format!(
+                "{} is avoided: {}",
+                describe_part(part),
+                describe_doubt(doubt)
+            )),
+        )
     } else {
         return row;
     };
@@ -291,6 +313,22 @@ fn mode(mode: Mode) -> &'static str {
     }
 }
 
+fn verdict(viewpoint: &Viewpoint) -> Option<Verdict> {
+    let (state, reasons) = if viewpoint.leader.is_some() {
+        let told = viewpoint.verdict.as_ref()?;
+        (
+            State::of_level(told.level),
+            told.reasons.iter().map(|reason| clean(reason)).collect(),
+        )
+    } else {
+        (State::Critical, vec!["this server knows no leader".to_owned()])
+    };
+    Some(Verdict {
+        state: state.name().to_owned(),
+        reasons,
+    })
+}
+
 fn holds(control: &Control) -> Vec<Hold> {
     let hold = |kind: &str, since: Time, words: String| Hold {
         kind: kind.to_owned(),
@@ -307,7 +345,7 @@ fn holds(control: &Control) -> Vec<Hold> {
     let brake = (control.brake)
         .map(|(brake, at)| hold("brake", at, format!("a brake is on: {}", describe_brake(&brake))));
     let shortage = control.shortage.map(|(shortage, at)| {
-        let why = describe_shortage(shortage.why);
+        let why = explain_shortage(shortage.why, &control.doubts);
         let words = format!("photos will be late, and no machine can be bought for them: {why}");
         hold("shortage", at, words)
     });

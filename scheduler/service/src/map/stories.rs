@@ -190,11 +190,12 @@ impl Teller<'_> {
                 row.usd_per_hour
             )
         });
-        sentences.extend(
-            row.why
-                .iter()
-                .map(|why| format!("Nothing is bought there: {why}.")),
-        );
+        let effect = if row.state == "avoided" {
+            "Other pools come first"
+        } else {
+            "Nothing is bought there"
+        };
+        sentences.extend(row.why.iter().map(|why| format!("{effect}: {why}.")));
         let story = Story {
             title: format!("Pool {id}"),
             sentences,

@@ -70,7 +70,7 @@ const POOLS: Columns<PoolRow> = &[
 
 const JOB_STATES: &str = "live open running waiting done cancelled";
 const WORKER_STATES: &str = "live pending booting serving draining noticed stopping stopped starting ending ended reclaimed left lost";
-const POOL_STATES: &str = "open overpriced closed banned";
+const POOL_STATES: &str = "open avoided overpriced closed banned";
 
 fn money(a: Option<f64>, b: Option<f64>) -> Ordering {
     a.unwrap_or(-1.0).total_cmp(&b.unwrap_or(-1.0))

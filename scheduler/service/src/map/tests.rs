@@ -4,7 +4,8 @@ use std::io;
 
 use rebound_api::map::Series;
 use rebound_core::query::{Moment, Overview, Share};
-use rebound_core::state::State;
+use rebound_core::state::{Doubt, Fault, Part, State};
+use rebound_core::types::SpecId;
 use rebound_tls::Role;
 
 use super::*;
@@ -44,6 +45,10 @@ impl MapBackend for Disk {
         BTreeMap::new()
     }
 
+    fn verdict(&self, _: ReplicaId) -> Option<v1::ClusterVerdict> {
+        None
+    }
+
     fn open(&self, name: &'static str, keep: usize) -> Box<dyn SampleLog> {
         let mut logs = self.0.lock().unwrap();
         Box::new(logs.entry(name).or_insert(Log(Arc::default(), keep)).clone())
@@ -61,6 +66,19 @@ fn sample(second: u64, clock_rate: u64, south: u64) -> Sample {
         share.usage.waiting = waiting;
         share
     };
+    let mut control = State::new().control.get();
+    let doubt = Doubt {
+        fault: Fault::Refused,
+        words: "UnauthorizedOperation: no".into(),
+        tries: 2,
+        since: Time(0),
+        at: Time(0),
+        counts_from: Time(0),
+        retry: Time(60_000_000),
+        template: 0,
+        spec: SpecId::default(),
+    };
+    control.doubts.0.insert(Part::Graviton, doubt);
     let moment = Moment {
         now: time_of(second),
         clock_rate,
@@ -68,7 +86,7 @@ fn sample(second: u64, clock_rate: u64, south: u64) -> Sample {
             total: share(3 + south),
             environments: [("north".to_owned(), share(3)), ("south".to_owned(), share(south))].into(),
         },
-        control: State::new().control.get(),
+        control,
         totals: BTreeMap::new(),
         reps_waiting: BTreeMap::new(),
         members: Vec::new(),
@@ -76,7 +94,11 @@ fn sample(second: u64, clock_rate: u64, south: u64) -> Sample {
     };
     let viewpoint = Viewpoint {
         own: ReplicaId(1),
-        leader: None,
+        leader: Some(ReplicaId(2)),
+        verdict: Some(v1::ClusterVerdict {
+            level: 1,
+            reasons: vec![format!("late photos: {south}")],
+        }),
         out_of_reach: BTreeMap::new(),
         age: None,
         previous: None,
@@ -97,6 +119,19 @@ fn only_admins_choose_their_audience() {
     assert_eq!(of(Role::Admin, "south"), Ok(Some("south".to_owned())));
     assert_eq!(of(Role::Operator, ""), Ok(Some("north".to_owned())));
     assert_eq!(of(Role::Operator, "south"), Err(ErrorCode::PermissionDenied));
+}
+
+#[test]
+fn only_the_clusters_frame_has_the_verdict_and_the_avoided_parts() {
+    let sample = sample(1, 1, 5);
+    let cluster = sample.frame(&None);
+    let verdict = cluster.verdict.unwrap();
+    assert_eq!(verdict.state, "WARNING");
+    assert_eq!(verdict.reasons, ["late photos: 5"]);
+    assert!(cluster.avoided[0].why.contains("UnauthorizedOperation"));
+    assert_eq!(cluster.avoided[0].retry_at, time(60 * SECOND));
+    let north = sample.frame(&Some("north".to_owned()));
+    assert_eq!((north.verdict, north.avoided), (None, Vec::new()));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What servers tell each other of themselves: their alarms, and digests of the settings that must be equal.
+//! What servers tell each other of themselves: alarms, the verdict, and digests of the settings that must be equal.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +30,25 @@ impl Conditions {
     /// Replaces a server's condition.
     pub fn record(&self, server: ReplicaId, condition: v1::ServerCondition) {
         self.current().insert(server, (Instant::now(), condition));
+    }
+
+    /// Replaces this server's own condition, but keeps its verdict.
+    pub fn renew(&self, own: ReplicaId, mut condition: v1::ServerCondition) {
+        let mut all = self.current();
+        condition.verdict = all.remove(&own).and_then(|(_, last)| last.verdict);
+        all.insert(own, (Instant::now(), condition));
+    }
+
+    /// Replaces the verdict in this server's own condition.
+    pub fn set_verdict(&self, own: ReplicaId, verdict: Option<v1::ClusterVerdict>) {
+        if let Some((_, condition)) = self.current().get_mut(&own) {
+            condition.verdict = verdict;
+        }
+    }
+
+    /// A server's verdict on the cluster. Only a leader has one.
+    pub fn verdict(&self, server: ReplicaId) -> Option<v1::ClusterVerdict> {
+        self.current().get(&server)?.1.verdict.clone()
     }
 
     /// A server's condition, if it still counts.
@@ -95,7 +114,14 @@ mod tests {
                 digest: digest.into(),
             });
             let (settings, alarms) = (Vec::from_iter(setting), Vec::new());
-            conditions.record(ReplicaId(server), v1::ServerCondition { settings, alarms });
+            conditions.record(
+                ReplicaId(server),
+                v1::ServerCondition {
+                    settings,
+                    alarms,
+                    verdict: None,
+                },
+            );
             Vec::from_iter(conditions.alarms().into_iter().map(|one| one.text))
         };
         assert!(tell(1, Some("b")).is_empty() && tell(2, None).is_empty());
