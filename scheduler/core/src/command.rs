@@ -395,6 +395,7 @@ impl Command {
             Command::Past(_) => version::PAST_VISITS,
             Command::SignOut { .. } => version::SIGN_OUT,
             Command::Health(_) => version::HEALTH,
+            Command::Roll(command) if command.revokes() => version::HEALTH,
             Command::Roll(_) => version::ROLLS,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
             Command::Visit(command) => command.since(),

@@ -234,7 +234,7 @@ pub struct Shortage {
 pub enum ShortageCause {
     /// An operator has frozen all launches.
     Frozen,
-    /// A brake stops all launches until a person releases it.
+    /// A brake stops all launches.
     Braked,
     /// No known pool can run the photos.
     NoPool,

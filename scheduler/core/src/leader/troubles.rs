@@ -26,6 +26,8 @@ pub struct Trouble {
     pub name: &'static str,
     /// The numbers and the cause.
     pub detail: String,
+    /// True if photos fail or stand still, and hardly any others are read.
+    pub is_critical: bool,
 }
 
 /// How attempts have ended lately.
@@ -80,7 +82,13 @@ impl Leader {
     /// All that keeps failing now.
     pub(crate) fn troubles(&self, state: &State, now: Time) -> Vec<Trouble> {
         let mut all = Vec::new();
-        let mut add = |name, detail| all.push(Trouble { name, detail });
+        let mut add = |is_critical, name, detail| {
+            all.push(Trouble {
+                name,
+                detail,
+                is_critical,
+            })
+        };
         let (outcomes, policy) = (&self.outcomes, state.control.get().policy);
         let since = |then: Time| {
             state
@@ -94,6 +102,7 @@ impl Leader {
         if (failed >= 3 && failed * 4 >= read) || (attempts >= 10 && attempts > read) {
             let last = &outcomes.last_failure;
             add(
+                attempts > read,
                 "photos keep failing",
                 format!(
                     "in {FAILING_MINUTES} minutes, {attempts} attempts and {failed} photos failed, and {read} were read; the last cause: {last}"
@@ -112,6 +121,7 @@ impl Leader {
                 .filter(|(_, worker)| state.may_run(&worker.join, id))
                 .count();
             add(
+                read == 0,
                 "photos stand still",
                 format!(
                     "none for {} has ended in {} minutes; {able} workers can read them",
@@ -128,6 +138,7 @@ impl Leader {
             .and_then(|spec| state.specs.get(spec))
         {
             add(
+                false,
                 "bought machines cannot read photos",
                 format!(
                     "they join without {} or its resources; see `rebound worker logs`",
@@ -156,6 +167,7 @@ impl Leader {
         for (name, call, region) in stuck {
             let words = Some(self.calls.last_error(call, region)).filter(|words| !words.is_empty());
             add(
+                false,
                 name,
                 format!("{region}: {}", words.unwrap_or("the cloud gives no reason")),
             );

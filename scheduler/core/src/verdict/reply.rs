@@ -7,9 +7,6 @@ use crate::leader::Trouble;
 use crate::query::Vitals;
 use crate::types::micros;
 
-/// The names of the troubles that are critical.
-const STUCK: [&str; 2] = ["photos keep failing", "photos stand still"];
-
 /// The fields that follow from the vitals alone. A server adds those about servers, limits, files and credentials.
 pub fn vitals_reply(vitals: &Vitals) -> v1::VitalsReply {
     let usage = vitals.overview.total.usage;
@@ -29,10 +26,7 @@ pub fn vitals_reply(vitals: &Vitals) -> v1::VitalsReply {
         frozen: vitals.is_frozen,
         braked: vitals.is_braked,
         shortage: vitals.is_short,
-        stuck: vitals
-            .troubles
-            .iter()
-            .any(|trouble| STUCK.contains(&trouble.name)),
+        stuck: vitals.troubles.iter().any(|trouble| trouble.is_critical),
         alarms: vitals.troubles.iter().map(trouble_alarm).collect(),
         avoided: avoided(&vitals.doubts),
         ..v1::VitalsReply::default()

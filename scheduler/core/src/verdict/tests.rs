@@ -34,7 +34,7 @@ fn refusals() -> Doubts {
 }
 
 #[test]
-fn each_trouble_is_named_and_those_of_photos_are_critical() {
+fn each_trouble_is_named_on_one_line_and_sets_the_state() {
     for (name, state) in [
         ("photos keep failing", State::Critical),
         ("photos stand still", State::Critical),
@@ -42,6 +42,7 @@ fn each_trouble_is_named_and_those_of_photos_are_critical() {
     ] {
         let troubles = vec![Trouble {
             name,
+            is_critical: state == State::Critical,
             detail: "a|b\nc".into(),
         }];
         let verdict = verdict(&Vitals {

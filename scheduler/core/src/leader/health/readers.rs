@@ -377,8 +377,14 @@ impl Case<'_> {
     fn fault(&self, id: WorkerId, worker: &Worker, health: &SpecHealth) -> Option<Fault> {
         let state = self.round.state;
         let (failures, read_elsewhere) = self.streak(id);
+        // A new leader has no streaks yet, but the state has the totals.
+        let failures = if worker.succeeded == 0 {
+            worker.failed.max(failures.into())
+        } else {
+            failures.into()
+        };
         // One bad photo fails twice in a row on a worker that is alone.
-        if failures >= 2 + u32::from(worker.succeeded > 0) && (read_elsewhere > 0 || !self.failed.is_empty())
+        if failures >= 2 + u64::from(worker.succeeded > 0) && (read_elsewhere > 0 || !self.failed.is_empty())
         {
             return Some(Fault::Fails);
         }

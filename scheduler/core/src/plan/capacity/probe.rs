@@ -7,7 +7,7 @@ use super::offers::{Offer, RejectedPool, offers_holding};
 use super::replace::{is_starting, launch};
 use super::spread::CostLimit;
 use super::{AheadReason, Buy, NotChosen};
-use crate::plan::fleet::Fleet;
+use crate::plan::fleet::{Fleet, MINUTE, Unit};
 use crate::state::Part;
 use crate::types::{MicroUsd, SpecId, Time};
 
@@ -33,11 +33,19 @@ pub(super) fn keep_healthiest(fleet: &Fleet, offers: &mut Vec<Offer>, others: &m
 /// can with other parts in doubt, so that its fate tells about one of them.
 pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
     let doubts = &fleet.control.doubts;
+    // A machine that has just joined is about to read its first photos.
+    let is_new = |unit: &Unit| {
+        !unit.leaves
+            && !unit.speeds.is_empty()
+            && unit
+                .since
+                .is_some_and(|since| now.0.saturating_sub(since.0) < MINUTE / 2)
+    };
     let is_tried = |part: &Part| {
         fleet
             .units
             .iter()
-            .any(|unit| is_starting(unit) && part.covers(&unit.pool))
+            .any(|unit| (is_starting(unit) || is_new(unit)) && part.covers(&unit.pool))
     };
     let due: Vec<_> = doubts
         .0

@@ -12,6 +12,7 @@ use crate::limits::{DRAINS_PER_PLAN_MAX, GENERATIONS_KEPT};
 use crate::policy::BuyingPolicy;
 use crate::records::table::Table;
 use crate::reply::CommandError;
+use crate::state::rolls::RollCommand;
 use crate::state::{Context, State};
 use crate::types::{InstanceId, Time};
 
@@ -323,5 +324,18 @@ impl State {
                 grounds,
             },
         );
+    }
+}
+
+impl RollCommand {
+    /// True for [`GenerationCommand::Revoke`].
+    pub(crate) fn revokes(&self) -> bool {
+        matches!(
+            self,
+            RollCommand::Generation {
+                change: GenerationCommand::Revoke(_),
+                ..
+            }
+        )
     }
 }

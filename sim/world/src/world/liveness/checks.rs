@@ -1,5 +1,8 @@
 //! The invariants that a run of the liveness mode checks by itself: L1 (progress), L2 (rest) and L3 (truth).
 
+use rebound_core::query::Vitals;
+use rebound_core::verdict;
+
 use super::*;
 
 /// All photos must have ended this long after the last ones came, or after the repair, in µs.
@@ -47,7 +50,7 @@ impl World {
         }
         let is_overdue = unended().any(|burst| burst.is_visit && burst.at + DEADLINE + OBJECTS_WITHIN < now);
         // After a repair no cause is left, although the photos need some more minutes.
-if is_overdue && !(objects && (names_cause || now > REPAIRED_AT)) {
+        if is_overdue && !(objects && (names_cause || now > REPAIRED_AT)) {
             return Err(format!("L3: photos are overdue, and check says {text}"));
         }
         let policy = &run.case.policy;
@@ -98,16 +101,19 @@ if is_overdue && !(objects && (names_cause || now > REPAIRED_AT)) {
 }
 
 /// Whether `rebound check` objects, whether it names a cause, and its text.
-fn verdict(vitals: &rebound_core::query::Vitals) -> (bool, bool, String) {
-    let signs = (
-        vitals.overview.total.usage.late,
-        vitals.unhealthy_workers.unwrap_or(0),
-        vitals.is_short,
-        vitals.is_braked,
-    );
+fn verdict(vitals: &Vitals) -> (bool, bool, String) {
+    let reply = verdict::vitals_reply(vitals);
+    let judged = verdict::judge(&reply, &[], &[]);
+    let text = judged.reasons.join("; ");
+    let mut causes = vitals
+        .doubts
+        .0
+        .keys()
+        .map(describe_part)
+        .chain(vitals.troubles.iter().map(|trouble| trouble.detail.clone()));
     (
-        signs != (0, 0, false, false) || !vitals.troubles.is_empty(),
-        !vitals.troubles.is_empty() || !vitals.doubts.0.is_empty(),
-        format!("{signs:?} {:?}", vitals.troubles),
+        judged.state != verdict::State::Ok,
+        causes.any(|cause| text.contains(&cause)),
+        format!("{:?}: {text}", judged.state),
     )
 }
