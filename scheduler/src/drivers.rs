@@ -8,6 +8,7 @@ pub mod disk;
 pub mod files;
 pub mod memory;
 pub mod peers;
+mod place_error;
 pub mod receivers;
 pub mod recording;
 pub mod restore;

@@ -36,7 +36,7 @@ use crate::drivers::store::StoreError;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
 use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
-use crate::tasks::{alarms, backups, cloudwatch, notices, roll, verdict};
+use crate::tasks::{alarms, backups, cloudwatch, notices, roll};
 use crate::telemetry;
 
 mod account;
@@ -49,6 +49,7 @@ mod init;
 mod join;
 mod listen;
 mod recover;
+mod verdict;
 
 use account::ThisAccount;
 use buying::{certificates, cloud, watch_market};

@@ -6,4 +6,3 @@ pub mod cloudwatch;
 pub mod market;
 pub mod notices;
 pub mod roll;
-pub mod verdict;

@@ -14,6 +14,18 @@ class Answered(TypedDict):
     learnt: NotRequired[str | None]
 
 
+class AvoidedPart(TypedDict):
+    """
+    A part of the cloud in which something has failed, and nothing has worked since.
+    """
+
+    part: str
+    retry_at: str
+    since: str
+    tries: int
+    why: str
+
+
 class BadRow(TypedDict):
     field: str
     file: str
@@ -498,6 +510,15 @@ class MapThreshold(TypedDict):
 
     high: float
     low: float
+
+
+class MapVerdict(TypedDict):
+    """
+    What `rebound check` says with its default thresholds.
+    """
+
+    reasons: list[str]
+    state: str
 
 
 class MapWorker(TypedDict):
@@ -1219,6 +1240,7 @@ class MapFrame(TypedDict):
     """
 
     at: NotRequired[str]
+    avoided: NotRequired[list[AvoidedPart]]
     clock_rate: NotRequired[int]
     cost: NotRequired[MapCost]
     decisions: NotRequired[list[MapDecision]]
@@ -1236,6 +1258,7 @@ class MapFrame(TypedDict):
     servers: NotRequired[list[MapServer]]
     stale_seconds: NotRequired[float | None]
     threshold: NotRequired[MapThreshold | None]
+    verdict: NotRequired[MapVerdict | None]
 
 
 class MapStory(TypedDict):

@@ -18,7 +18,6 @@
 //! All but the key, the head and the lists are *pieces*: compressed with zstd, and then encrypted with age.
 
 mod cipher;
-mod error;
 mod files;
 mod folder;
 mod history;
@@ -29,8 +28,8 @@ mod restore;
 mod storage;
 mod versions;
 
+pub use super::place_error::{PlaceError, if_whole};
 pub use cipher::Cipher;
-pub use error::{PlaceError, if_whole};
 pub use files::FileList;
 pub use history::{History, Summary, summaries};
 pub use keys::{KEY, Opener, Sealer};

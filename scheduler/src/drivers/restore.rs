@@ -18,8 +18,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::config::{Config, StoreConfig};
 use crate::drivers::backup::{BackupError, BackupReader};
-use crate::drivers::backups::PlaceError;
 use crate::drivers::files::absent;
+use crate::drivers::place_error::PlaceError;
 use crate::drivers::store::identity::Identity;
 use crate::drivers::store::staging::StagedSnapshot;
 use crate::drivers::store::{Store, StoreError, failed};

@@ -246,27 +246,38 @@ fn where_all_machines_have_a_gpu_photos_take_one() {
     assert_eq!((outcome.late_photos, outcome.unended), (0, 0));
 }
 
-/// Checks that launches stop soon if all machines have the fault that `wrong` puts into the scenario.
-fn stops_the_buying(wrong: impl Fn(&mut Scenario)) {
+/// Checks that only rare probes are bought if all machines have the fault that `wrong` puts into the scenario.
+fn gets_only_probes(wrong: impl Fn(&mut Scenario)) {
     let mut scenario = scenario(market(Era::Modern), vec![wave(3_000, MINUTE)]);
     wrong(&mut scenario);
     let outcome = play(&scenario).expect("known types");
-    assert!(
-        (1..=5).contains(&outcome.machines),
-        "{} machines",
-        outcome.machines
+    let launches = outcome.machine_events.iter().filter_map(|(at, fact)| match fact {
+        Fact::Launched { count, because, .. } => Some((*at, *count, because.ahead.is_some())),
+        _ => None,
+    });
+    let (probes, purchases): (Vec<_>, Vec<_>) = launches.partition(|(.., is_probe)| *is_probe);
+    assert_eq!(
+        purchases.iter().map(|(_, count, _)| count).sum::<u32>(),
+        6,
+        "three tries with two canaries each"
     );
-    assert_eq!((outcome.brakes, outcome.unended), (1, 3_000));
+    assert!(
+        probes[3..]
+            .windows(2)
+            .all(|pair| pair[1].0.0 - pair[0].0.0 >= 15 * MINUTE),
+        "{probes:?}"
+    );
+    assert_eq!((outcome.brakes, outcome.unended), (0, 3_000));
 }
 
 #[test]
-fn a_template_whose_agents_never_join_stops_the_buying() {
-    stops_the_buying(|scenario| scenario.never_join = 1_000_000);
+fn a_template_whose_agents_never_join_gets_only_probes() {
+    gets_only_probes(|scenario| scenario.never_join = 1_000_000);
 }
 
 #[test]
-fn a_template_whose_machines_die_at_boot_stops_the_buying() {
-    stops_the_buying(|scenario| scenario.die_at_boot = 1_000_000);
+fn a_template_whose_machines_die_at_boot_gets_only_probes() {
+    gets_only_probes(|scenario| scenario.die_at_boot = 1_000_000);
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::process::Stdio;
 
 use tokio::io::AsyncWriteExt as _;
 
-use super::error::PlaceError;
 use crate::drivers::backup::{age_program, not_started};
+use crate::drivers::place_error::PlaceError;
 
 /// Encrypts with public keys.
 #[tonic::async_trait]

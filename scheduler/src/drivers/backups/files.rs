@@ -8,10 +8,10 @@ use rebound_core::types::Time;
 use rebound_service::backend::{Digest, Name, SHARDS};
 use serde::{Deserialize, Serialize};
 
-use super::error::PlaceError;
 use super::history::History;
 use super::keys::Opener;
 use crate::drivers::files::OfflineFiles;
+use crate::drivers::place_error::PlaceError;
 
 /// The folder of files that are not uploaded photos.
 const FILES: &str = "files/";

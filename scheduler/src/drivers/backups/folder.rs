@@ -14,9 +14,9 @@ use rebound_aws::s3::upload_timeout;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-use super::error::PlaceError;
 use super::storage::{OBJECT_BYTES_MAX, STALL, Storage};
 use crate::drivers::files::absent;
+use crate::drivers::place_error::PlaceError;
 
 /// Most threads that work or hang in one folder.
 const THREADS_MAX: usize = 64;

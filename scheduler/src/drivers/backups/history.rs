@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use rebound_core::types::{ClusterId, Time};
 
-use super::error::{PlaceError, if_whole};
 use super::keys::{Opener, Sealer};
 use super::layout::{Full, HEAD, Head, Listing};
 use super::place::Place;
+use crate::drivers::place_error::{PlaceError, if_whole};
 
 /// The folder that one cluster writes to. A restored cluster has a new id, and so never touches its ancestor's pieces.
 #[derive(Clone)]

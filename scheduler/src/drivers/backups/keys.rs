@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use tempfile::NamedTempFile;
 
-use super::error::PlaceError;
 use super::place::Place;
 use super::storage::{OBJECT_BYTES_MAX, blocking};
 use crate::config::{BackupsConfig, PlaceConfig};
+use crate::drivers::place_error::PlaceError;
 
 /// The path of a place's own private key.
 pub const KEY: &str = "key";

@@ -10,9 +10,9 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 
 use super::cipher::{Age, Cipher};
-use super::error::PlaceError;
 use super::storage::{Bucket, Storage};
 use crate::config::PlaceConfig;
+use crate::drivers::place_error::PlaceError;
 
 /// How often a request is made before it counts as failed.
 const ATTEMPTS: usize = 3;

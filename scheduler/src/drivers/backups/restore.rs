@@ -20,7 +20,6 @@ use rebound_core::version::Versions;
 use rebound_service::backend::Name;
 use tokio::runtime::Handle;
 
-use super::error::PlaceError;
 use super::files::{self, Purpose};
 use super::history::History;
 use super::keys::Opener;
@@ -30,6 +29,7 @@ use crate::config::{Config, PlaceConfig, StoreConfig, TlsMode};
 use crate::drivers::backup::{BackupError, BackupReader};
 use crate::drivers::credentials::KeptAuthority;
 use crate::drivers::files::{OfflineFiles, free_bytes};
+use crate::drivers::place_error::PlaceError;
 use crate::drivers::restore::{self, RestoreError, RestoreTarget};
 use crate::drivers::store::Store;
 use crate::drivers::store::identity::Identity;

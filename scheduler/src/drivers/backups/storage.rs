@@ -10,8 +10,8 @@ use rebound_aws::s3::Buckets;
 use tokio::io::AsyncReadExt as _;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::error::PlaceError;
 use crate::config::PlaceConfig;
+use crate::drivers::place_error::PlaceError;
 
 /// Largest object that is read, in bytes: more than the largest file of the store.
 pub(super) const OBJECT_BYTES_MAX: u64 = 320 * 1024 * 1024;

@@ -9,8 +9,8 @@ use std::sync::{MutexGuard, PoisonError};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::error::PlaceError;
 use super::history::History;
+use crate::drivers::place_error::PlaceError;
 
 const VERSIONS: &str = "versions/";
 

@@ -246,13 +246,9 @@ fn many_unknown_types_leave_calls_for_the_machines_that_do_the_work() {
     let scale = plan(&fleet);
     let large = types(&scale).into_iter().find(|(name, _)| *name == "m4.10xlarge");
     assert!(large.is_some_and(|(_, count)| count >= 18), "{:?}", types(&scale));
-    assert!(
-        scale.buy.len() > 2
-            && scale
-                .buy
-                .iter()
-                .all(|buy| buy.wanted.count == 1 || buy.wanted.count > 8)
-    );
+    // Each unknown type has a launch of its own, and the large machines have one for each of the two zones.
+    assert!(scale.buy.len() > 2);
+    assert_eq!(scale.buy.iter().filter(|buy| buy.wanted.count > 1).count(), 2);
 }
 
 /// A schedule that holds from 12:00 to 15:00 UTC every day. It is in force now: `NOW` is 13:46:40 UTC.

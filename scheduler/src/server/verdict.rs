@@ -55,7 +55,7 @@ pub async fn publish(service: Weak<Service>, handle: Handle, roster: Arc<Roster>
     }
 }
 
-/// Logs the failures of the whole cluster. [`super::alarms`] logs those of servers.
+/// Logs the failures of the whole cluster. [`crate::tasks::alarms`] logs those of servers.
 fn log_troubles(log: &Alarms, alarms: &[v1::Alarm]) {
     let troubles = alarms
         .iter()
