@@ -187,6 +187,7 @@ def first_week(cluster: Cluster) -> None:
     """Settings, users, a catalogue in two revisions, and a visit whose job will be deleted."""
     cluster.run(f"operator settings set lease=15s {ADMIN}")
     cluster.run(f"operator environment set north --weight 2 --recogniser fixed --photos {Path.cwd()}/ {ADMIN}")
+    cluster.run(f"operator environment set north --visit-priority 80 --visit-deadline 20m {ADMIN}")
     cluster.run(f"policy apply policy.toml {ADMIN}")
     cluster.run("login " + cluster.run(f"user add north-operator --environment north --role operator -q {ADMIN}"))
     cluster.run(f"user add app --environment north --role submitter --token {ADMIN}")

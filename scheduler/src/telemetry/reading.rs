@@ -55,7 +55,8 @@ impl Reading {
         gauge!("rebound_frozen").set(u8::from(vitals.is_frozen));
         gauge!("rebound_braked").set(u8::from(vitals.is_braked));
         gauge!("rebound_short").set(u8::from(vitals.is_short));
-        gauge!("rebound_parts_avoided").set(vitals.doubts.0.len() as f64);
+        gauge!("rebound_parts_avoided")
+            .set(rebound_core::codec::health::avoided(&vitals.doubts).len() as f64);
         if let Some(verdict) = &self.verdict {
             gauge!("rebound_alarm_level").set(verdict.level);
         }

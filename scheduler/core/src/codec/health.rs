@@ -39,9 +39,26 @@ pub fn describe_doubt(doubt: &Doubt) -> String {
     }
 }
 
-/// The protobuf messages of all avoided parts, the widest first.
+/// The protobuf messages of all avoided parts, the widest first. A part is left out if its region or zone fails in the
+/// same way.
 pub fn avoided(doubts: &Doubts) -> Vec<v1::AvoidedPart> {
-    let all = doubts.0.iter().map(|(part, doubt)| v1::AvoidedPart {
+    let is_implied = |part: &Part, doubt: &Doubt| {
+        let wider = match part.clone() {
+            Part::Zone(region, _) | Part::Market(region, _) => vec![Part::Region(region)],
+            Part::Pool(pool) => vec![
+                Part::Region(pool.region.clone()),
+                Part::Zone(pool.region, pool.zone_id),
+            ],
+            Part::Region(_) | Part::Graviton | Part::Family(_) => Vec::new(),
+        };
+        // After one try, nobody knows yet which of the parts is to blame.
+        wider
+            .iter()
+            .filter_map(|part| doubts.0.get(part))
+            .any(|wider| wider.fault == doubt.fault && wider.tries > 1)
+    };
+    let named = doubts.0.iter().filter(|(part, doubt)| !is_implied(part, doubt));
+    let all = named.map(|(part, doubt)| v1::AvoidedPart {
         part: describe_part(part),
         why: describe_doubt(doubt),
         tries: doubt.tries,

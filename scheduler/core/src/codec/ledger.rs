@@ -309,7 +309,7 @@ fn describe(kind: &DecisionKind, at: Time) -> (&'static str, String) {
             let (pool, lack) = (describe_pool(pool), describe_closure(*lack));
             (
                 "closed",
-                format!("{pool}: {lack}, {refusals} times in a row; left alone for a while"),
+                format!("{pool}: {lack}; failed tries in a row: {refusals}; left alone for a while"),
             )
         }
         DecisionKind::Banned { pool, banned } => {

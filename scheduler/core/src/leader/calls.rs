@@ -177,6 +177,15 @@ impl CloudCalls {
         budget.or_insert_with(|| RateLimiter::new(elapsed, calls))
     }
 
+    /// The regions that have or may have machines.
+    pub fn regions_to_list<'a>(&'a self, state: &'a State) -> BTreeSet<&'a String> {
+        let of_launches = state.launches.live().map(|(_, launch)| &launch.wanted.region);
+        of_launches
+            .chain(&self.machines.regions)
+            .chain(&self.list_soon)
+            .collect()
+    }
+
     /// Schedules an early listing of a region's machines, to see whether a call has worked before that call is retried.
     /// If the last listing failed, its longer backoff stays in force.
     pub fn list_soon(&mut self, region: String, elapsed: u64) {

@@ -158,12 +158,11 @@ impl Leader {
                 _ => false,
             };
         }
-        let unlisted = self
-            .calls
-            .lists
-            .iter()
-            .filter(|(_, list)| list.failed >= LISTS_FAILED);
-        stuck.extend(unlisted.map(|(region, _)| ("machines cannot be listed", "list", region)));
+        let lists = &self.calls.lists;
+        let regions = self.calls.regions_to_list(state).into_iter();
+        let unlisted =
+            regions.filter(|region| lists.get(*region).is_some_and(|list| list.failed >= LISTS_FAILED));
+        stuck.extend(unlisted.map(|region| ("machines cannot be listed", "list", region)));
         for (name, call, region) in stuck {
             let words = Some(self.calls.last_error(call, region)).filter(|words| !words.is_empty());
             add(

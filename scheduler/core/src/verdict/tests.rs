@@ -1,7 +1,7 @@
 //! What troubles, late photos and avoided parts do to the verdict.
 
 use super::*;
-use crate::codec::health::explain_shortage;
+use crate::codec::health::{avoided, explain_shortage};
 use crate::command::ShortageCause;
 use crate::leader::Trouble;
 use crate::query::Vitals;
@@ -80,4 +80,17 @@ fn only_a_shortage_of_pools_names_the_clouds_error() {
     let names_error = |why, doubts| explain_shortage(why, &doubts).contains("UnauthorizedOperation");
     assert!(names_error(ShortageCause::AllClosed, refusals()));
     assert!(!names_error(ShortageCause::Frozen, refusals()));
+}
+
+#[test]
+fn a_zone_is_named_beside_its_region_only_if_it_fails_in_another_way() {
+    let names_zone = |doubts: &Doubts| {
+        avoided(doubts)
+            .iter()
+            .any(|avoided| avoided.part == "zone euw1-az1")
+    };
+    let mut doubts = refusals();
+    assert!(!names_zone(&doubts));
+    doubts.0.get_mut(&Part::Region("eu-west-1".into())).unwrap().fault = Fault::Dry;
+    assert!(names_zone(&doubts));
 }

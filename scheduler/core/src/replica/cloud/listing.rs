@@ -1,6 +1,6 @@
 //! Learns what happens to machines: from lists of a region's machines, and from what the cloud reports unasked.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::cloud::{CloudCall, CloudOutcome, ListedMachine, MachineNotice, NoticeKind};
 use crate::command::Command;
@@ -100,9 +100,7 @@ impl Replica {
 /// Asks the cloud to list the machines of each region that has or may have some, if that region's listing is due.
 pub(super) fn list(state: &State, calls: &mut CloudCalls, elapsed: u64, now: Time, out: &mut Output) {
     calls.machines.update(state);
-    let of_launches = state.launches.live().map(|(_, launch)| &launch.wanted.region);
-    let known = of_launches.chain(&calls.machines.regions);
-    let regions: BTreeSet<&String> = known.chain(&calls.list_soon).collect();
+    let regions = calls.regions_to_list(state);
     let may = |region: &&String| calls.lists.get(*region).is_none_or(|one| one.is_due(elapsed));
     let due: Vec<String> = regions.into_iter().filter(may).cloned().collect();
     for region in due {
