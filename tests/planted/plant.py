@@ -96,6 +96,8 @@ def copy(to, planted, bugs):
     """Makes the copy, or brings it up to date. Files keep their time stamps, so that cargo compiles only what changed."""
     listed = ["git", "-c", "safe.directory=*", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = subprocess.run(listed, cwd=ROOT, check=True, capture_output=True, text=True).stdout.split("\0")
+    # Without this file, the copy would compile RocksDB.
+    names.append(".cache/rocksdb.toml")
     files = {name: ROOT / name for name in names if name and (ROOT / name).is_file()}
     files |= {str(path.relative_to(HERE / "files")): path for path in (HERE / "files").rglob("*") if path.is_file()}
     entries = "".join(f"    ({quoted(bug)}, {quoted(what)}),\n" for bug, what in bugs.items())

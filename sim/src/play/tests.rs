@@ -426,8 +426,9 @@ fn a_wave_each_morning_is_in_time_from_the_third_week_on_and_a_holiday_costs_one
         billed <= usually + machines * drawn,
         "billed for longer than boots differ"
     );
-    // Rounding may add a millionth of USD for each machine, so subtract that.
-    assert!(u128::from(cost - machines) * u128::from(usually) <= u128::from(usual) * u128::from(billed));
+    // A bill rounds machine, volume and address to millionths of USD, before and after the hour's change of price.
+    let rounding = machines * 3 * 2;
+    assert!(u128::from(cost - rounding) * u128::from(usually) <= u128::from(usual) * u128::from(billed));
 }
 
 #[test]

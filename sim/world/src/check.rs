@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rebound_core::event::{Cause, Event, Fact};
 use rebound_core::limits::REASSIGNMENTS_MAX;
 use rebound_core::records::table::Digest;
-use rebound_core::replica::{Promise, parse_hard_state, parse_promise};
+use rebound_core::replica::{Promise, parse_promise};
 use rebound_core::replica::{RaftRole, Status};
 use rebound_core::state::Settings;
 use rebound_core::state::State;
@@ -283,9 +283,7 @@ impl Checks {
         let Some(promise) = parse_promise(message) else {
             return;
         };
-        let hard = durable
-            .hard_state()
-            .and_then(|bytes| parse_hard_state(bytes).ok());
+        let hard = durable.written_hard_state();
         match promise {
             // The server acknowledges entries in one term, but its disk already has a later term. A new leader may have
             // replaced these entries meanwhile. That is no violation: the acknowledgement acts like a delayed message,

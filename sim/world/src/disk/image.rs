@@ -122,11 +122,6 @@ impl Image {
         state
     }
 
-    /// raft's hard state as it is stored; it may be damaged.
-    pub fn hard_state(&self) -> Option<&Bytes> {
-        self.hard_state.as_ref()
-    }
-
     /// The log index of the last entry, even if that entry was compacted.
     pub fn last_index(&self) -> Index {
         self.log

@@ -4,7 +4,8 @@
 use std::fmt;
 
 use bytes::Bytes;
-use rebound_core::types::Index;
+use rebound_core::replica::parse_hard_state;
+use rebound_core::types::{Index, Term};
 use rebound_sim::rng::Rng;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -129,6 +130,15 @@ impl Image {
             Some(original) => Some(Bytes::from(original.bytes.clone())),
             None => self.log.get(&index).cloned(),
         }
+    }
+
+    /// The term, vote and commit index that the server wrote, even if their record has rotted since. For checkers only.
+    pub fn written_hard_state(&self) -> Option<(Term, u64, Index)> {
+        let original = self
+            .damaged
+            .get(&Location::HardState)
+            .map(|original| &original.bytes[..]);
+        parse_hard_state(original.or(self.hard_state.as_deref())?).ok()
     }
 
     /// True when any record is damaged.

@@ -385,12 +385,17 @@ impl World {
             let member: Option<Member> = record.and_then(|bytes| decode(bytes).ok());
             member.is_some_and(|member| member.incarnation == self.host(id).config.incarnation)
         };
+        // A server that has not learnt the end of the last change still needs a majority of the old voters.
+        let informed = |server: &Server| {
+            let hard = server.disk.durable().written_hard_state();
+            hard.is_some_and(|(.., commit)| commit >= state.meta().members_changed)
+        };
         let whole = |server: &Server| server.shelved_until <= self.now && !server.disk.durable().is_damaged();
         self.host(id).replica.is_some()
             && voters.len() >= 3
             && voters.contains(&id)
             && rests
-            && others().all(|server| known(server) && whole(server) && !later(server))
+            && others().all(|server| known(server) && informed(server) && whole(server) && !later(server))
             && !later(self.host(id))
     }
 }
