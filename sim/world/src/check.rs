@@ -45,6 +45,8 @@ const FASTEST: (u64, u64) = (111, 100);
 
 /// Checks invariants across replicas. It remembers what each replica has reported so far.
 pub struct Checks {
+    /// When a leader was first seen to be past the end of a backoff, by its term and that end.
+    overdue_backoffs: BTreeMap<(Term, Time), u64>,
     settings: Settings,
     /// The highest quotas that each environment may ever have had; the default ones if it is not in this map.
     max: BTreeMap<String, Quota>,
@@ -108,6 +110,7 @@ impl Checks {
             booked: BTreeMap::new(),
             leaders: BTreeMap::new(),
             votes: BTreeMap::new(),
+            overdue_backoffs: BTreeMap::new(),
             digests: BTreeMap::new(),
             recorded: BTreeMap::new(),
             holders: BTreeMap::new(),
@@ -274,6 +277,19 @@ impl Checks {
             };
             self.entries.insert(next, bytes);
             next += 1;
+        }
+    }
+
+    /// J7: a leader queues a photo again within a second of the end of its backoff, also if no entry comes.
+    pub fn backoffs_end(&mut self, at: u64, wall: Time, status: &Status, state: &State) {
+        let now = Time(wall.0.saturating_sub_signed(status.clock_off));
+        let Some(due) = state.retries.next_due().filter(|due| status.ready && *due < now) else {
+            return;
+        };
+        if at - *self.overdue_backoffs.entry((status.term, due)).or_insert(at) > SECOND {
+            self.violated(format!(
+                "J7: a backoff ended at {due:?}, and its photo still waits at {now:?}"
+            ));
         }
     }
 

@@ -204,9 +204,10 @@ impl World {
         }
         if let Some(seen) = out.plan {
             self.count_shares(&seen);
-            let plan = plan(&self.server(id).config.placement, &seen);
+            let mut plan = plan(&self.server(id).config.placement, &seen);
             if let Some(fleet) = &seen.fleet {
                 self.check_scale_plan(seen.now, fleet, &plan.scale);
+                self.outdate_plan(fleet, &mut plan);
             }
             let max = if self.calm {
                 3 * MILLISECOND
@@ -257,6 +258,8 @@ impl World {
         }
         self.checks.observe(ReplicaId(id), self.now, &status, &out.events);
         self.checks.log(disk, &status);
+        let wall = self.servers[id as usize - 1].clocks.now(self.now).wall;
+        self.checks.backoffs_end(self.now, wall, &status, replica.state());
         let leads = status.role == RaftRole::Leader;
         self.checks.fresh.record(id, self.now, status.committed, leads);
         if !out.events.is_empty() {
