@@ -278,8 +278,8 @@ fuzz-backups: setup ## One object of the file store or the backups is removed, d
 	@$(ENV) FIRST=$(FIRST) SEEDS=$(SEEDS) cargo test $(CARGO_FLAGS) -p rebound-visits --lib visits_come_through_any_one_mishap -- --nocapture
 
 .PHONY: planted
-planted: setup tools ## Builds with bugs on purpose, each of which the simulator or tests must find; 15 to 30 minutes
-	@echo "planted: builds with planted bugs, apart from the good binaries, and hunts each, 200 seeds at most. 15 to 30 minutes."
+planted: setup tools ## Builds with bugs on purpose, each of which the simulator or tests must find; an hour or more
+	@echo "planted: builds with planted bugs, apart from the good binaries, and hunts each, 200 seeds at most. An hour or more."
 	@$(ENV) bash tests/planted/hunt.sh
 
 .PHONY: weeks
