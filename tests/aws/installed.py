@@ -56,7 +56,11 @@ def start(unit: str) -> subprocess.Popen[bytes]:
         lines += [f"install -D -m 0400 -o {user} {file} /run/credentials/{unit}/{name}"]
     for named in [state, *says.get("ReadWritePaths", [])]:
         lines += ["mount --rbind {0} {0}".format(named.lstrip("-")) + (" || true" if named[0] == "-" else "")]
+    # Unlike a release, the quick build may load RocksDB from a cache in the home folder.
+    cache = re.findall(r"(/\S+)/librocksdb", subprocess.check_output(["ldd", says["ExecStart"][0]], text=True))
+    lines += [f"mount --mkdir --bind {folder} /mnt/rocksdb" for folder in cache]
     lines += [f"mount -t tmpfs none {hidden}" for hidden in ("/tmp", "/var/tmp", "/home", "/root")]
+    lines += [f"mount --mkdir --bind /mnt/rocksdb {folder}" for folder in cache]
     lines += ["mount -o remount,bind,ro /", "cd /", f"umask {says['UMask'][-1]}"]
     # In a user namespace, a capability is worth nothing on the host's network.
     allowed = says["CapabilityBoundingSet"] if says["PrivateUsers"][-1] == "no" else []
