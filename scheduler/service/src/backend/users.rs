@@ -531,7 +531,7 @@ mod tests {
         assert_eq!(ended.as_deref(), Some("server 2 was removed from the cluster"));
     }
 
-    /// After a restart, a server has its state from disk or from another server.
+    /// After a restart, a server has its state from disk. It may then catch up by snapshots, without any entry.
     #[test]
     fn a_server_that_starts_again_knows_who_was_revoked() {
         let mut state = State::new();
@@ -548,6 +548,7 @@ mod tests {
                 name: name.clone(),
             },
         ];
+        let known = Users::default();
         for (index, command) in (1..).zip(commands) {
             let entry = Entry {
                 version: command.since(),
@@ -557,13 +558,11 @@ mod tests {
                 command,
             };
             state.apply(index, 1, Some(&entry)).reply.expect("it is applied");
+            state.take_changes();
+            let mut records = Vec::new();
+            state.dump(|key, value| records.push((key, value)));
+            known.update(&State::load(records.into_iter()).expect("it is whole"));
         }
-        state.take_changes();
-        let mut records = Vec::new();
-        state.dump(|key, value| records.push((key, value)));
-        let again = State::load(records.into_iter()).expect("it is whole");
-        let known = Users::default();
-        known.update(&again);
         let certificate = Certificate {
             name: Name {
                 cluster: "c-1".into(),
