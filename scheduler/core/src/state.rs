@@ -533,7 +533,7 @@ impl State {
         meta.settings = settings.clone();
         self.found(context, founders);
         self.begin_ids(context.id);
-        // A job can come before this entry if the first leader was lost at once.
+        // In the log of an earlier build, a job can come before this entry.
         if version >= crate::version::VISITS {
             self.record_visits();
         }

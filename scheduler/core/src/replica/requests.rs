@@ -91,13 +91,14 @@ impl Replica {
 
     /// True if this leader can answer the request now. It must have applied an entry of its own term. For some requests
     /// it must also know which servers are unreachable. Requests that depend on the cluster's version must wait until a
-    /// new cluster is initialised. So must settings, which that step would overwrite.
+    /// new cluster is initialised. So must settings, which that step would overwrite, and jobs, which they limit.
     fn may_serve(&self, asked: &ClientRequest) -> bool {
         let request = &asked.request;
         let needs_begin = match request {
             Request::Command(command) => command.command().since() > crate::version::FIRST,
-            Request::Resume { .. } | Request::Settings(_) => true,
-            Request::Environment(change) => change.recogniser.is_some(),
+            Request::Open(_) | Request::Resume { .. } | Request::Settings(_) | Request::Environment(_) => {
+                true
+            }
             _ => false,
         };
         let has_begun = !self.state.members.is_empty();
