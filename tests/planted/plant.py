@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -63,7 +64,19 @@ def read():
                 bugs[bug] = f"{bugs[bug]} {line}".strip()
     for bug in bugs.keys() - {place.bug for place in places}:
         sys.exit(f"the planted bug {bug} has no place")
-    return bugs, places
+    return bugs, places + dependencies(places)
+
+
+def dependencies(places: list[Place]) -> list[Place]:
+    """Makes each package with a bug depend on workspace-hack, which says whether the bug is switched on."""
+    manifests = set()
+    for place in places:
+        if any(re.search(r"\bBUG\b|workspace_hack::", line) for line in place.lines):
+            above = (folder / "Cargo.toml" for folder in Path(place.file).parents)
+            manifests.add(next(path for path in above if (ROOT / path).exists()))
+    lacks = lambda path: "workspace-hack" not in tomllib.loads((ROOT / path).read_text())["dependencies"]
+    lines = [" [dependencies]", "+workspace-hack.workspace = true"]
+    return [Place(None, str(path), "plant.py", lines) for path in filter(lacks, manifests)]
 
 
 def plant(lines, places, number):

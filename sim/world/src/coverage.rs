@@ -59,6 +59,8 @@ pub const BRANCHES: &[&str] = &[
     "tasks late",
     "tasks dropped",
     "suspects begun",
+    "plans that move a suspect",
+    "plans that stop a busy machine",
     "tasks failed at once",
     "tasks failed by attempts",
     "tasks failed by losses",

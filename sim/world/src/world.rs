@@ -46,6 +46,7 @@ mod lies;
 mod liveness;
 mod lookups;
 mod members;
+mod outdated_plans;
 mod persist;
 mod readers;
 mod reports;

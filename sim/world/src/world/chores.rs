@@ -1,7 +1,8 @@
-//! The operator's rare requests: settings, addresses, the audit log, the clock, brakes and bans.
+//! The operator's rare requests: settings, addresses, the audit log, the clock, brakes, bans and places of photos.
 
-use rebound_core::command::AuditedCall;
+use rebound_core::command::{AuditedCall, SetQuota};
 use rebound_core::limits::{AUDIT_DAYS_MAX, AUDIT_DAYS_MIN, EXPIRE_ROWS_MAX};
+use rebound_core::place::Place;
 use rebound_core::replica::Request;
 use rebound_core::state::{Founder, Setting};
 use rebound_core::types::{Pool, ReplicaId, SECOND, Time};
@@ -26,7 +27,7 @@ impl World {
             .wall
             .0
             .saturating_sub(state.now().0);
-        let request = match rng.within(0, 7) {
+        let request = match rng.within(0, 8) {
             // The checks take the other settings as fixed.
             0 => Request::Settings(vec![(Setting::ExpireRows, rng.scaled(1, EXPIRE_ROWS_MAX as u64))]),
             1 => Request::MoveMember(Founder {
@@ -59,8 +60,28 @@ impl World {
                 };
                 ban.into_request()
             }
+            8 => change_place(rng).into_request(),
             _ => return,
         };
         self.operator_request(request);
+    }
+}
+
+/// Adds or removes a place of one of two environments that have no jobs. Some of the places overlap.
+fn change_place(rng: &mut Rng) -> SetQuota {
+    let uri = rng
+        .pick(&["s3://archive/", "s3://archive/north/", "s3://archive/south/"])
+        .expect("not empty");
+    let places = vec![Place::parse(uri).expect("a valid place")];
+    let (add_places, remove_places) = if rng.chance(750_000) {
+        (places, Vec::new())
+    } else {
+        (Vec::new(), places)
+    };
+    SetQuota {
+        name: format!("archive-{}", rng.within(1, 2)),
+        add_places,
+        remove_places,
+        ..SetQuota::default()
     }
 }

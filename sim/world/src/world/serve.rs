@@ -207,8 +207,8 @@ impl World {
             let mut plan = plan(&self.server(id).config.placement, &seen);
             if let Some(fleet) = &seen.fleet {
                 self.check_scale_plan(seen.now, fleet, &plan.scale);
-                self.outdate_plan(fleet, &mut plan);
             }
+            self.outdate_plan(&seen, &mut plan);
             let max = if self.calm {
                 3 * MILLISECOND
             } else {

@@ -1,8 +1,6 @@
 //! Invariants of the machines that the cluster buys.
 
-use rebound_core::command::{Plan, StopSpare};
 use rebound_core::limits::{BILLED_MIN, CALL_BACKOFF_MAX, LIST_EVERY, SIGHT_DELAY_MAX};
-use rebound_core::plan::{Fleet, Unit};
 use rebound_core::policy::WHOLE;
 use rebound_core::state::Spare;
 
@@ -39,31 +37,6 @@ impl World {
         if let Some(wrong) = wrong {
             self.checks.violated(wrong);
         }
-    }
-
-    /// Now and then lets a plan stop a machine to which it gives photos, as if these had come while it was made.
-    /// `apply` must refuse that. By itself this happens in less than one of 200 seeds.
-    pub(in crate::world) fn outdate_plan(&self, fleet: &Fleet, plan: &mut Plan) {
-        if self.calm
-            || self.liveness.is_some()
-            || fleet.control.policy.spares.is_none()
-            || !self.now.is_multiple_of(3)
-        {
-            return;
-        }
-        let gets_photos = |unit: &&Unit| {
-            plan.assign
-                .iter()
-                .any(|assign| unit.worker == Some(assign.worker))
-        };
-        let machines = fleet
-            .units
-            .iter()
-            .filter(gets_photos)
-            .filter_map(|unit| unit.machine.clone());
-        plan.scale
-            .stop
-            .extend(machines.map(|machine| StopSpare { machine, idle: 0 }));
     }
 
     /// Checks invariant M2: a server matches an answer of the cloud only to the call that caused it. A late answer to a

@@ -1,5 +1,6 @@
 //! `rebound sim hunt`: runs seeds with each planted bug until the simulator finds it.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Instant;
@@ -105,7 +106,7 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
             is_named(name)
         }
     };
-    let mut hunted = Vec::new();
+    let (mut hunted, mut sound) = (Vec::new(), BTreeSet::new());
     for (number, &(bug, what)) in BUGS
         .iter()
         .enumerate()
@@ -113,7 +114,18 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
     {
         let began = Instant::now();
         workspace_hack::choose(number);
-        let outcome = hunt(args.seeds, threads, what.starts_with(FOR_LIVENESS));
+        let liveness = what.starts_with(FOR_LIVENESS);
+        let outcome = hunt(1, args.seeds, threads, liveness);
+        // A seed that always fails would seem to find every bug.
+        workspace_hack::choose(BUGS.len());
+        if let Some(Outcome { seed, .. }) = outcome
+            && sound.insert((seed, liveness))
+            && let Some(failed) = hunt(seed, 1, 1, liveness)
+        {
+            let violation = shown(failed.violations.first().map(String::as_str));
+            ctx.out.note(&format!("seed {seed} fails even without a bug: {violation}"));
+            return Ok(Exit::Failed);
+        }
         let one = Hunted {
             bug,
             what,
@@ -128,11 +140,11 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
     report(ctx, args, hunted)
 }
 
-/// Runs seeds from 1 on until one finds the chosen bug. `None` if none of the first `seeds` seeds does.
-fn hunt(seeds: u64, threads: usize, liveness: bool) -> Option<Outcome> {
+/// Runs up to `seeds` seeds from `first` on, until one fails. `None` if none does.
+fn hunt(first: u64, seeds: u64, threads: usize, liveness: bool) -> Option<Outcome> {
     let found = AtomicBool::new(false);
     let run = Run {
-        first: 1,
+        first,
         count: seeds,
         twice: 0,
         threads,
@@ -151,7 +163,10 @@ fn hunt(seeds: u64, threads: usize, liveness: bool) -> Option<Outcome> {
 fn tell(ctx: &mut Context, one: &Hunted) {
     let Hunted { bug, wall_s, .. } = one;
     ctx.out.note(&match one.seed {
-        Some(seed) => format!("{bug}: found by seed {seed} after {wall_s:.1} s"),
+        Some(seed) => format!(
+            "{bug}: found by seed {seed} after {wall_s:.1} s: {}",
+            shown(one.violation.as_deref())
+        ),
         None => format!("{bug}: NOT FOUND after {wall_s:.1} s"),
     });
 }
