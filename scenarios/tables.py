@@ -150,16 +150,13 @@ def main():
     scenarios = {path: tomllib.loads(path.read_text()) for path in paths}
     rebound = str(Path(rebound).resolve())
     introduction, deadlines = kept()
-    played = {}
-    for path, scenario in scenarios.items():
-        played[path] = (scenario, play(rebound, path, scenario))
-        text = introduction + summary(played)
-        text += "".join(table(path, *one) + "\n" for path, one in played.items())
-        # Write the page after each scenario, so that an interrupted run keeps what is finished.
-        if not named:
-            PAGE.write_text(text + deadlines)
+    played = {path: (scenario, play(rebound, path, scenario)) for path, scenario in scenarios.items()}
+    text = introduction + summary(played)
+    text += "".join(table(path, *one) + "\n" for path, one in played.items())
     if named:
         print(text, end="")
+    else:
+        PAGE.write_text(text + deadlines)
 
 
 if __name__ == "__main__":
