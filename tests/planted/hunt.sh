@@ -22,7 +22,7 @@ echo "simulator: the seeds it takes to find each planted bug"
 [ $# -eq 0 ] || exit "$failed"
 
 echo
-echo "tests of rebound-scheduler: bugs in who may do what"
+echo "tests of rebound-service: bugs in who may do what"
 bash tests/planted/gate.sh "$planted/source" "$target" || failed=1
 
 echo
