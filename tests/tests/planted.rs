@@ -38,6 +38,7 @@ fn project(source: &str) -> tempfile::TempDir {
         fs::write(path, text).expect("a file of ours");
     };
     write("sum.rs", source);
+    write("Cargo.toml", "[dependencies]\n");
     write("lib/workspace-hack/src/lib.rs", "");
     write("tests/planted/files/hunt.rs", "fn hunt() {}\n");
     write(
@@ -89,6 +90,10 @@ fn bugs_are_planted_in_a_copy() {
         "fn add() {\n    let sum = a + b;\n\
          let sum = if workspace_hack::is_planted(1 /* twice */) { sum + b } else { sum };\n\
          let carry = if workspace_hack::is_planted(0 /* carry-lost */) { 0 } else { sum / 10 };\n}\n"
+    );
+    assert_eq!(
+        read("copy/Cargo.toml"),
+        "[dependencies]\nworkspace-hack.workspace = true\n"
     );
     assert_eq!(read("copy/hunt.rs"), "fn hunt() {}\n");
     assert_eq!(

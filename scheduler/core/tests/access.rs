@@ -70,9 +70,7 @@ fn before_the_upgrade_there_are_no_users() {
 
 #[test]
 fn what_users_ask_is_checked_before_it_is_written() {
-    let mut stage = Stage::new(3, |config| config.build.versions.newest = ACCESS);
-    assert!(stage.elect());
-    stage.advance(TICK);
+    let mut stage = Stage::founded(3, |config| config.build.versions.newest = ACCESS);
     let done = change(&mut stage, set("ada")).expect("it is allowed");
     assert!(
         matches!(

@@ -110,13 +110,13 @@ impl SingleServer {
             kept: Vec::new(),
         };
         for _ in 0..1_000 {
-            if server.replica.status().ready {
+            if !server.replica.state().members.is_empty() {
                 return server;
             }
             server.now += TICK;
             server.settle(vec![Input::Tick]);
         }
-        panic!("a server that is alone leads soon");
+        panic!("a server that is alone founds its cluster soon");
     }
 
     /// Passes inputs to the replica, and then those that they cause, until nothing is left to do.

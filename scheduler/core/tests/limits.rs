@@ -15,10 +15,7 @@ use crate::stage::{EPOCH, Stage};
 
 /// Three servers with a leader.
 pub fn stage() -> Stage {
-    let mut stage = Stage::new(3, |_| {});
-    assert!(stage.elect());
-    stage.advance(TICK);
-    stage
+    Stage::founded(3, |_| {})
 }
 
 /// Sends a request to the leader, and returns the answer.
@@ -424,8 +421,7 @@ fn of_a_result() {
 /// Results that do not fit into one entry go into the next one.
 #[test]
 fn of_the_results_of_an_entry() {
-    let mut stage = Stage::new(1, |config| config.limits.entry_results = 2);
-    assert!(stage.elect());
+    let mut stage = Stage::founded(1, |config| config.limits.entry_results = 2);
     seat(&mut stage, 1, 5);
     let id = opened(&mut stage, job(|open| open.photos = photos(5, 30)));
     let fence = stage.workers["w"].fence(id, 0).expect("it was given");
@@ -446,8 +442,7 @@ fn of_the_results_of_an_entry() {
 /// entries, the number at which the log is usually cut.
 #[test]
 fn of_the_log_in_memory() {
-    let mut stage = Stage::new(1, |config| config.limits.log_cache_bytes = 20_000);
-    assert!(stage.elect());
+    let mut stage = Stage::founded(1, |config| config.limits.log_cache_bytes = 20_000);
     let first = |stage: &Stage| stage.replica(1).expect("it leads").status().first;
     taken(ask(&mut stage, job(|open| open.photos = photos(100, 100))));
     assert_eq!(first(&stage), 1);
@@ -473,8 +468,7 @@ fn of_the_log_in_memory() {
 /// retried.
 #[test]
 fn of_open_questions() {
-    let mut stage = Stage::new(1, |config| config.limits.requests = 2);
-    assert!(stage.elect());
+    let mut stage = Stage::founded(1, |config| config.limits.requests = 2);
     let id = opened(&mut stage, job(|open| open.close = false));
     let seen = stage.replica(1).expect("it leads").state().applied();
     let asks = [0; 3].map(|timeout| {
@@ -496,9 +490,7 @@ fn of_open_questions() {
 #[test]
 fn of_jobs_that_are_given_before_they_are_there() {
     let entries = |coming: usize| {
-        let mut stage = Stage::new(3, |config| config.limits.coming = coming);
-        assert!(stage.elect());
-        stage.advance(TICK);
+        let mut stage = Stage::founded(3, |config| config.limits.coming = coming);
         let leader = stage.leader().expect("somebody leads");
         seat(&mut stage, leader, 4);
         taken(ask(&mut stage, job(|_| ())));
@@ -516,8 +508,7 @@ fn of_jobs_that_are_given_before_they_are_there() {
 #[test]
 fn of_the_bytes_of_an_entry() {
     const COUNT: usize = ENTRY_BYTES_MAX / RESULT_BYTES_MAX + 10;
-    let mut stage = Stage::new(1, |_| {});
-    assert!(stage.elect());
+    let mut stage = Stage::founded(1, |_| {});
     seat(&mut stage, 1, COUNT as u32);
     let id = opened(&mut stage, job(|open| open.photos = photos(COUNT, 30)));
     let result = |task: u64| {

@@ -1,6 +1,5 @@
 //! Jobs that set their own value of time: what it is worth to have a thousand photos one minute sooner.
 
-use rebound_core::limits::TICK;
 use rebound_core::query::GetJob;
 use rebound_core::replica::Request;
 use rebound_core::reply::Reply;
@@ -11,10 +10,7 @@ use crate::limits::{ask, job, taken};
 use crate::stage::Stage;
 
 fn stage(version: u16) -> Stage {
-    let mut stage = Stage::new(1, |config| config.build.versions.newest = version);
-    assert!(stage.elect());
-    stage.advance(TICK);
-    stage
+    Stage::founded(1, |config| config.build.versions.newest = version)
 }
 
 /// A request to open a job. `minute`: what it is worth to have a thousand photos one minute sooner, in millionths of

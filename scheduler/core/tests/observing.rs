@@ -60,8 +60,7 @@ struct Harness {
 
 impl Harness {
     fn new() -> Harness {
-        let mut stage = Stage::new(1, |_| {});
-        assert!(stage.elect());
+        let mut stage = Stage::founded(1, |_| {});
         let server = stage.leader().expect("it is alone");
         stage.inbox(server).push(Input::Market(Arc::new(prices())));
         Harness { stage, server }

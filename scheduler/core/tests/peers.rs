@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
-use rebound_core::limits::TICK;
 use rebound_core::types::*;
 
 use crate::stage::Stage;
@@ -25,9 +24,7 @@ fn heartbeat(from: u64, to: u64, term: Term, commit: Index) -> Bytes {
 /// learns why the other servers refuse it.
 #[test]
 fn a_heartbeat_for_what_a_server_was_before_it_lost_its_disk_is_dropped() {
-    let mut stage = Stage::new(3, |_| {});
-    assert!(stage.elect());
-    stage.advance(TICK);
+    let mut stage = Stage::founded(3, |_| {});
     let leader = stage.leader().expect("somebody leads");
     let wiped = leader % 3 + 1;
     let status = stage.replica(leader).expect("it is up").status();

@@ -1,7 +1,6 @@
 //! Environments may submit only photos in places that they may use.
 
 use rebound_core::command::SetQuota;
-use rebound_core::limits::TICK;
 use rebound_core::place::Place;
 use rebound_core::query::ListTenants;
 use rebound_core::replica::{Answer, Request};
@@ -14,10 +13,7 @@ use crate::stage::Stage;
 
 /// Three servers with a leader, at this cluster version.
 pub fn stage_at(version: u16) -> Stage {
-    let mut stage = Stage::new(3, |config| config.build.versions.newest = version);
-    assert!(stage.elect());
-    stage.advance(TICK);
-    stage
+    Stage::founded(3, |config| config.build.versions.newest = version)
 }
 
 fn set(stage: &mut Stage, name: &str, add: &[&str], remove: &[&str]) -> Result<Answer, RequestError> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rebound_core::command::Command;
-use rebound_core::limits::TICK;
 use rebound_core::plan::NotChosen;
 use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::policy::{BuyingPolicy, Mode};
@@ -86,9 +85,7 @@ fn who_begins_to_lead_knows_the_prices_that_it_was_told_before() {
 
 #[test]
 fn a_banned_pool_says_so_until_the_ban_ends_and_so_does_one_that_the_policy_does_not_buy() {
-    let mut stage = Stage::new(3, |_| {});
-    assert!(stage.elect());
-    stage.advance(TICK);
+    let mut stage = Stage::founded(3, |_| {});
     let leader = stage.leader().expect("somebody leads");
     let policy = BuyingPolicy {
         mode: Mode::Act,

@@ -104,9 +104,7 @@ fn the_reason_to_wait_does_not_show_a_tenant_the_machines_of_others() {
 
 #[test]
 fn only_the_list_of_all_jobs_shows_other_environments() {
-    let mut stage = Stage::new(1, |_| {});
-    assert!(stage.elect());
-    stage.advance(TICK);
+    let mut stage = Stage::founded(1, |_| {});
     for environment in ["north", "south", "north"] {
         taken(ask_as(&mut stage, environment, photos(1, Deadline::None)));
     }

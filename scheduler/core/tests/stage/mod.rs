@@ -251,6 +251,14 @@ impl Stage {
         self.settle();
     }
 
+    /// A new cluster that has a leader and its first entry. Before that entry, jobs wait.
+    pub fn founded(count: u64, adjust: impl Fn(&mut Config)) -> Stage {
+        let mut stage = Stage::new(count, adjust);
+        assert!(stage.elect());
+        stage.advance(TICK);
+        stage
+    }
+
     /// Waits until a leader is ready that is not cut off from the other servers. False if there is none within ten
     /// seconds.
     pub fn elect(&mut self) -> bool {
