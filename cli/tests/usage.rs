@@ -57,6 +57,19 @@ fn bad_specifications_end_with_2_and_their_place() {
     let file = spec(dir.path(), many.as_bytes());
     let ran = fake.run(&["-o", "json", "submit", &file, "--batch", "12", "--dry-run"]);
     assert_eq!((ran.code, &ran.json()["jobs"]), (0, &8334.into()), "{ran:?}");
+    assert_eq!(ran.json()["priority_is_default"], true, "{ran:?}");
+    let ran = fake.run(&[
+        "-o",
+        "json",
+        "submit",
+        &file,
+        "--batch",
+        "12",
+        "--dry-run",
+        "--priority",
+        "50",
+    ]);
+    assert_eq!(ran.json()["priority_is_default"], false, "{ran:?}");
 }
 
 #[test]

@@ -435,6 +435,8 @@ struct DryRunView<'a> {
     name: &'a str,
     recogniser: &'a str,
     priority: u32,
+    /// True if the user chose no priority. A visit then gets its environment's, which a dry run does not look up.
+    priority_is_default: bool,
     deadline_in_ms: Option<u64>,
     deadline_at: Option<String>,
     jobs: usize,
@@ -449,6 +451,7 @@ fn dry_run(ctx: &mut Context, spec: &JobSpec, orders: &[Submission]) -> Result<E
         name: &spec.name,
         recogniser: &spec.recogniser,
         priority: spec.priority,
+        priority_is_default: spec.priority_is_default(),
         deadline_in_ms: spec.deadline.and_then(|d| {
             if let Deadline::DeadlineInUs(us) = d {
                 Some(us / 1_000)
