@@ -212,7 +212,7 @@ fn told(server: &SingleServer) -> v1::Desired {
     };
     let (_, list) = &server.kept[0];
     let uris = |run: &DesiredRun| {
-        let photos: Photos = decode(list).expect("photos are the first record that is kept");
+        let photos: Photos = decode(list).expect("photos are the first record that an append keeps");
         let mut uris = Joined::default();
         uris.add(photos.slice(run.first, run.last - run.first + 1));
         uris
@@ -281,6 +281,7 @@ fn costs(photos: u64) -> Costs {
     let wire: Vec<_> = (0..photos).map(|photo| v1::Photo { uri: uri(photo) }).collect();
     let (list, packed) = calls(|| client::photos(&wire));
 
+    server.kept.clear();
     let before = server.calls;
     let photos_of = |server: &SingleServer| {
         server
