@@ -38,7 +38,7 @@ const STATE = { title: "State", sort: "state", width: "7rem", cell: (row) => htm
 
 /** @type {Column<Job>[]} */
 const JOBS = [
-  { title: "Job", sort: "id", width: "5rem", cell: (job) => html`<${StoryLink} kind="job" id=${job.id} />` },
+  { title: "Job", sort: "id", width: "10rem", cell: (job) => html`<${StoryLink} kind="job" id=${job.id} />` },
   STATE,
   { title: "Name", sort: "name", cell: (job) => job.name || html`<span class="quiet">${job.recogniser}</span>` },
   { title: "Environment", width: "8rem", cell: (job) => job.environment },
