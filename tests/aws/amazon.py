@@ -63,6 +63,21 @@ class Amazon:
             return []
 
 
+class BufferedHandler(MotoRequestHandler):
+    """Sends the head of an answer together with its body.
+
+    On busy cores, Go's SDK sometimes closes the connection between the two. It then repeats a call that has worked.
+    """
+
+    wbufsize = -1
+
+    def handle_expect_100(self) -> bool:
+        """The client waits for this line before it sends its body."""
+        goes_on: bool = super().handle_expect_100()
+        self.wfile.flush()
+        return goes_on
+
+
 def main(folder: Path, has_machines: bool) -> None:
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     mends.apply()
@@ -72,7 +87,7 @@ def main(folder: Path, has_machines: bool) -> None:
     if has_machines:
         hypervisor.make_network()
     host = hypervisor.GATEWAY if has_machines else "127.0.0.1"
-    server = make_server(host, 0, amazon, threaded=True, request_handler=MotoRequestHandler)
+    server = make_server(host, 0, amazon, threaded=True, request_handler=BufferedHandler)
     endpoint = f"http://{host}:{server.server_address[1]}"
     (folder / "amazon.new").write_text(json.dumps({"endpoint": endpoint, "pid": os.getpid()}))
     (folder / "amazon.new").rename(folder / "amazon.json")
