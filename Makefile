@@ -240,7 +240,7 @@ lint-python:
 	@bash deploy/setup.sh python --web >/dev/null
 	@bash deploy/setup.sh python --moto >/dev/null
 	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd agent/train; \
-	for folder in . ../../{tests/old-data,tests/web,tests/aws,deploy/aws,deploy/{licences,manual}.py,clients/python}; do \
+	for folder in . ../../{tests/old-data,tests/web,tests/aws,deploy/aws,deploy/{licences,manual}.py,clients/python,cli/src/pack}; do \
 		"$$python" -m ruff format --config pyproject.toml --check --quiet $$folder; \
 		"$$python" -m ruff check --config pyproject.toml --quiet $$folder; "$$python" -m mypy $$folder; \
 	done

@@ -7,9 +7,9 @@ set -euo pipefail
 export LC_ALL=C
 
 # That system has glibc 2.34 and GCC 11 ("Core toolchain packages" in its user guide). These are their libraries, and
-# the newest version of each family of symbols in them.
-readonly LIBRARIES='^(ld-linux.*|libc\.so\.6|libm\.so\.6|libdl\.so\.2|librt\.so\.1|libpthread\.so\.0|libgcc_s\.so\.1|libstdc\+\+\.so\.6)$'
-declare -rA NEWEST=([GLIBC]=2.34 [GLIBCXX]=3.4.29 [CXXABI]=1.3.13 [GCC]=11.0)
+# the newest version of each family of symbols in them. Its systemd needs libcap and libselinux, as bubblewrap does.
+readonly LIBRARIES='^(ld-linux.*|libc\.so\.6|libm\.so\.6|libdl\.so\.2|librt\.so\.1|libpthread\.so\.0|libgcc_s\.so\.1|libstdc\+\+\.so\.6|libcap\.so\.2|libselinux\.so\.1)$'
+declare -rA NEWEST=([GLIBC]=2.34 [GLIBCXX]=3.4.29 [CXXABI]=1.3.13 [GCC]=11.0 [LIBSELINUX]=1.0)
 
 faults=0
 fault() {

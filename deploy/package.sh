@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes an archive with ONNX Runtime, the recognisers, scenarios, systemd units, completion scripts, manual pages,
+# Makes an archive with ONNX Runtime, bubblewrap, the recognisers, scenarios, systemd units, completion scripts, manual pages,
 # licences, and all programs except rebound-trials.
 # If dpkg-deb is installed, also makes a package for Debian and Ubuntu. Most files are in the
 # folder /opt/rebound. The programs' symbols go into an archive of their own. Each output gets a file with its checksum.
@@ -75,6 +75,10 @@ archives() {
 mkdir -p "$own" "$OUT"
 install -m 0755 "$PROGRAMS/rebound-agent" "$own/"
 install -m 0644 "$(readlink -f "$runtime/libonnxruntime.so")" "$own/libonnxruntime.so"
+# Workers install nothing, and run pushed programs with bubblewrap.
+bubblewrap="$(bash "$HERE/deploy/setup.sh" bubblewrap "$machine")"
+install -D -m 0755 "$bubblewrap/usr/bin/bwrap" "$own/libexec/bwrap"
+install -D -m 0644 "$bubblewrap/usr/share/doc/bubblewrap/copyright" "$own/licenses/LICENSE-bubblewrap"
 if ! $for_worker; then
   install -m 0755 "$PROGRAMS"/rebound{,-ec2,-pricer,-sim} "$own/"
   # Servers encrypt their backups with age, which Amazon Linux does not have.
@@ -86,7 +90,7 @@ fi
 if $for_tests; then
   "${cross}strip" --strip-unneeded "$own"/rebound*
 else
-  bash "$HERE/deploy/check-symbols.sh" "$own"/*
+  find "$own" -type f -not -path '*/licenses/*' -exec bash "$HERE/deploy/check-symbols.sh" {} +
   # Each new worker downloads the archive, so symbols ship apart. Debuggers and backtraces find them by the link.
   symbols="$stage/symbols/opt/rebound/.debug"
   mkdir -p "$symbols"
@@ -165,7 +169,8 @@ Package: rebound
 Version: $VERSION
 Architecture: $arch
 Maintainer: Rebound <rebound@localhost>
-Depends: libc6 (>= ${libc#GLIBC_}), libgcc-s1, libstdc++6, ca-certificates
+Depends: libc6 (>= ${libc#GLIBC_}), libcap2, libgcc-s1, libselinux1, libstdc++6, ca-certificates
+Suggests: skopeo
 Section: admin
 Priority: optional
 Installed-Size: $(du -sk --apparent-size "$root/opt" "$root/usr" | awk '{ sum += $1 } END { print sum }')

@@ -4,7 +4,7 @@
 #   deploy/setup.sh system           packages to build and run; without root, prints the command that installs them
 #   deploy/setup.sh rocksdb          a compiled RocksDB for the demo and the tests; needs micromamba, mamba or conda
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
-#   deploy/setup.sh programs         Chromium, age and those tools, for the tests that need them; as root only
+#   deploy/setup.sh programs         Chromium, age, bubblewrap, skopeo and those tools, for the tests that need them; as root only
 #   deploy/setup.sh program NAME     one program, from the package of the same name
 #   deploy/setup.sh browsers         WebKit, Firefox and their drivers, for make test-browsers
 #   deploy/setup.sh nextest          cargo-nextest, which runs the tests of Rust
@@ -14,6 +14,7 @@
 #   deploy/setup.sh terraform        OpenTofu, its provider for AWS, tflint and checkov, for tests/aws; needs micromamba
 #   deploy/setup.sh runtime          ONNX Runtime's shared library, for the agent's recognisers
 #   deploy/setup.sh cross MACHINE    linker, Rust's library and ONNX Runtime for the other architecture: aarch64 or x86_64
+#   deploy/setup.sh bubblewrap MACHINE   unpacks the distribution's bubblewrap for a package, and prints the folder
 #   deploy/setup.sh qemu             qemu-user and libraries, to run the worker for arm64 on x86-64
 #   deploy/setup.sh models           the models that read words, for the recognisers shelf and shelf-text
 #   deploy/setup.sh python [--ocr]   Python with ONNX Runtime for the reference scripts; --ocr adds RapidOCR
@@ -102,8 +103,8 @@ setup_campaigns() {
 }
 
 # Installs programs that only some tests need: Chromium for reports, age and zstd for backups, openssl for
-# certificates, and the tools of the campaigns. Does nothing without root or apt-get. Without the programs,
-# these tests are skipped.
+# certificates, bubblewrap and skopeo for pushed versions, and the tools of the campaigns. Does nothing without root or
+# apt-get. Without the programs, these tests are skipped.
 setup_programs() {
   if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then return 0; fi
   local missing
@@ -114,6 +115,8 @@ setup_programs() {
   command -v age >/dev/null || missing+=(age)
   command -v zstd >/dev/null || missing+=(zstd)
   command -v openssl >/dev/null || missing+=(openssl)
+  command -v bwrap >/dev/null || missing+=(bubblewrap)
+  command -v skopeo >/dev/null || missing+=(skopeo)
   install_packages "${missing[@]}"
 }
 
@@ -364,6 +367,25 @@ setup_cross() {
   printf 'export PATH=%q RUSTC_BOOTSTRAP=1 CARGO_UNSTABLE_BUILD_STD=std\n' "$rust/bin:$PATH"
 }
 
+# It keeps lists of packages of its own, so it needs no root, and adds no architecture to this machine.
+setup_bubblewrap() {
+  local folder="$CACHE/bubblewrap/$1" arch
+  case "$1" in x86_64) arch=amd64 ;; aarch64) arch=arm64 ;; *) fail "write x86_64 or aarch64, not '$1'" ;; esac
+  if [ ! -d "$folder" ]; then
+    say "fetching bubblewrap for $arch"
+    mkdir -p "$CACHE/bubblewrap"
+    work="$(mktemp -d -p "$CACHE/bubblewrap")"
+    mkdir -p "$work/lists/partial"
+    local apt=(apt-get -qq -o "APT::Architecture=$arch" -o "APT::Architectures=$arch" -o "APT::Sandbox::User=$(id -un)"
+      -o "Dir::State::Lists=$work/lists" -o Dir::State::status=/dev/null -o "Dir::Cache=$work")
+    (cd "$work" && "${apt[@]}" update && "${apt[@]}" download bubblewrap) >&2 || fail "apt-get has no bubblewrap for $arch"
+    dpkg-deb --extract "$work"/bubblewrap_*.deb "$work/files"
+    # Another test may have been faster.
+    mv -T -- "$work/files" "$folder" 2>/dev/null || [ -d "$folder" ]
+  fi
+  echo "$folder"
+}
+
 setup_qemu() {
   if command -v qemu-aarch64 >/dev/null && [ -e /usr/aarch64-linux-gnu/lib/libstdc++.so.6 ]; then return 0; fi
   install_packages qemu-user libstdc++6-arm64-cross
@@ -424,6 +446,7 @@ case "${1:-}" in
   terraform) setup_terraform ;;
   runtime) setup_runtime ;;
   cross) setup_cross "${2:-}" ;;
+  bubblewrap) setup_bubblewrap "${2:-}" ;;
   qemu) setup_qemu ;;
   models) setup_models; share_models ;;
   python) setup_python "${2:-}" ;;

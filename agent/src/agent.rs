@@ -2,6 +2,7 @@
 //! actions that it returns. Start at [`run`].
 
 mod attempt_end;
+mod attempts;
 mod health;
 mod host;
 mod int8;
@@ -24,23 +25,26 @@ use tracing::{info, warn};
 
 use crate::config::Config;
 use crate::credentials;
-use crate::fetch::{Fetcher, Photo};
-use crate::galleries::{Galleries, SelectedGallery};
+use crate::fetch::Fetcher;
+use crate::galleries::Galleries;
 use crate::imds::Notice;
 use crate::link::{Event, Link, Members};
 use crate::log_copy;
 use crate::machine::limits::NOTICE_MARGIN_US;
-use crate::machine::{self, Action, Counters, Failure, Input, Machine, NOOP, Now, TaskKey, Uri};
+use crate::machine::{self, Action, AttemptNotes, Counters, Failure, Input, Machine, Now, TaskKey};
 use crate::noop::Noop;
+use crate::recognise::server::TERMINATE_GRACE;
 use crate::results::ResultCopier;
-use crate::runner::{Execution, Runner};
+use crate::runner::{Runner, TREE_GRACE};
 use crate::spool::Spool;
-use attempt_end::AttemptReporter;
+use crate::versions::Versions;
+use attempts::Fetched;
 use health::Health;
 use host::{identity, machine_up_us, watch_machine};
 pub use start::StartError;
 use start::{
-    buckets, kill_leftover_processes, lock, open_fetcher, open_galleries, open_results, start_recognisers,
+    buckets, kill_leftover_processes, lock, open_fetcher, open_galleries, open_results, open_versions,
+    platform, start_recognisers,
 };
 
 /// Version that the agent reports to servers. `+next` marks a build of the next version, with which tests try upgrades.
@@ -92,7 +96,8 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
     })?;
     let buckets = buckets(&config);
     let fetcher = open_fetcher(&config, buckets.clone(), &alarms)?;
-    let runner = start_recognisers(&config, mark, &alarms).await?;
+    let (runner, platform) = tokio::join!(start_recognisers(&config, mark, &alarms), platform());
+    let runner = runner?;
     let recognisers = runner.recognisers();
     let names: Vec<&str> = recognisers.iter().map(|one| one.name.as_str()).collect();
     info!(
@@ -112,6 +117,7 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
             resources: config.resources,
             pool: config.pool.clone(),
             recognisers,
+            platform: Some(platform),
             version: VERSION.to_string(),
             spool_max_results: config.spool_max_results,
             spool_max_bytes: config.spool_max_bytes,
@@ -143,6 +149,7 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
         spool,
         health: Health::new(alarms.clone()),
         galleries: open_galleries(&config, buckets.clone(), &runner, &link)?,
+        versions: open_versions(&config, &runner)?,
         runner,
         link,
         heard,
@@ -164,11 +171,13 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
     Ok(())
 }
 
-/// A fetch that is delayed, or a fetch or an attempt that has ended: the task and the outcome.
+/// News of a task's fetch or attempt.
 enum Completion {
     Delayed(TaskKey),
-    Fetched(TaskKey, Result<(Photo, SelectedGallery), Failure>),
-    Finished(TaskKey, Result<Bytes, Failure>),
+    /// True while the task waits for its recogniser.
+    Loading(TaskKey, bool),
+    Fetched(TaskKey, Result<Fetched, Failure>),
+    Finished(TaskKey, Result<Bytes, Failure>, AttemptNotes),
 }
 
 /// The agent's status when it was last logged. The agent logs its status again only when it differs from this.
@@ -200,10 +209,11 @@ struct Agent {
     /// Two senders per running attempt. Dropping them cancels the attempt and also the upload of its result to S3.
     stops: BTreeMap<TaskKey, [oneshot::Sender<()>; 2]>,
     fetches: BTreeMap<TaskKey, AbortHandle>,
-    /// Photos fetched for tasks that have not started, each with its gallery.
-    photos: BTreeMap<TaskKey, (Photo, SelectedGallery)>,
+    /// Photos fetched for tasks that have not started.
+    photos: BTreeMap<TaskKey, Fetched>,
     fetcher: Fetcher,
     galleries: Galleries,
+    versions: Versions,
     results: Option<ResultCopier>,
     noop: Noop,
     noop_us: u64,
@@ -333,6 +343,7 @@ impl Agent {
     fn completion_input(&mut self, completion: Completion) -> Input {
         match completion {
             Completion::Delayed(task) => Input::Delayed { task },
+            Completion::Loading(task, waits) => Input::Loading { task, waits },
             Completion::Fetched(task, outcome) => {
                 // Drop the photo if its fetch was cancelled meanwhile.
                 let wanted = self.fetches.remove(&task).is_some();
@@ -344,12 +355,12 @@ impl Agent {
                 self.health.fetched(&outcome);
                 Input::Fetched { task, outcome }
             }
-            Completion::Finished(task, outcome) => {
+            Completion::Finished(task, outcome, notes) => {
                 // An attempt that the agent has stopped says nothing about its recogniser.
                 if let (Some(_), Some(spec)) = (self.stops.remove(&task), self.machine.spec_of(task)) {
-                    self.health.finished(&spec.recogniser, &outcome);
+                    self.health.finished(&spec, &outcome);
                 }
-                Input::Finished { task, outcome }
+                Input::Finished { task, outcome, notes }
             }
         }
     }
@@ -359,12 +370,12 @@ impl Agent {
             Action::Send(message) => self.send(message),
             Action::Fetch { task, uri } => self.fetch(task, &uri),
             Action::Start {
+                slot,
                 task,
                 spec,
                 uri,
                 alone,
-                ..
-            } => self.start(task, spec, &uri, alone),
+            } => self.start(slot, task, spec, &uri, alone),
             Action::Stop { task, .. } => {
                 self.stops.remove(&task);
             }
@@ -420,88 +431,6 @@ impl Agent {
         // Ignore a send that fails because the stream is closed: the `link` module reports that as an event of its own.
     }
 
-    fn fetch(&mut self, task: TaskKey, uri: &Uri) {
-        let done = self.done.clone();
-        let (fetcher, uri) = (self.fetcher.clone(), uri.to_string());
-        let room = fetcher.request_space(&uri);
-        let (galleries, spec) = (
-            self.galleries.clone(),
-            self.machine.spec_of(task).unwrap_or_default(),
-        );
-        let fetching = tokio::spawn(async move {
-            let delayed = async { drop(done.send(Completion::Delayed(task)).await) };
-            let remote = galleries.remote(task);
-            let photo = fetcher.fetch(&uri, room, &remote, delayed);
-            let outcome = tokio::try_join!(photo, galleries.of(task, &spec.recogniser));
-            // Sending fails only if the agent's loop has ended; then the outcome does not matter.
-            let _ = done.send(Completion::Fetched(task, outcome)).await;
-        });
-        self.fetches.insert(task, fetching.abort_handle());
-    }
-
-    fn start(&mut self, task: TaskKey, spec: Arc<v1::Spec>, uri: &Uri, alone: bool) {
-        if spec.recogniser.split('@').next() == Some(NOOP) {
-            return self.start_noop(task, uri);
-        }
-        let Some((photo, gallery)) = self.photos.remove(&task) else {
-            let why = "the photo was not fetched before its task started";
-            let outcome = Err(Failure::new(v1::Cause::Fetch, why));
-            return self.inputs.push_back(Input::Finished { task, outcome });
-        };
-        let (report, stopped) = self.register_attempt(task);
-        let label = format!("{task} trace {}", hex::encode(self.machine.trace_of(task)));
-        let runner = self.runner.clone();
-        let max_result_bytes = self.machine.result_bytes_max();
-        tokio::spawn(async move {
-            let outcome = runner
-                .execute(
-                    Execution {
-                        spec,
-                        alone,
-                        photo,
-                        action: gallery.action(),
-                        max_result_bytes,
-                        label,
-                    },
-                    stopped,
-                )
-                .await;
-            report.finished(outcome).await;
-        });
-    }
-
-    /// Registers an attempt. Returns the [`AttemptReporter`] that tells the agent's loop when the attempt has ended,
-    /// and a future that completes when the attempt must stop.
-    fn register_attempt(&mut self, task: TaskKey) -> (AttemptReporter, oneshot::Receiver<()>) {
-        let (stop, stopped) = oneshot::channel();
-        let (stop_keeping, unwanted) = oneshot::channel();
-        self.stops.insert(task, [stop, stop_keeping]);
-        let cluster = self.machine.session().map(|(cluster, _)| cluster.to_owned());
-        let report = AttemptReporter {
-            task,
-            results: self.results.clone().zip(cluster),
-            max_result_bytes: self.machine.result_bytes_max(),
-            unwanted,
-            done: self.done.clone(),
-        };
-        (report, stopped)
-    }
-
-    fn start_noop(&mut self, task: TaskKey, uri: &Uri) {
-        let outcome = Ok(self.noop.answer(uri));
-        if self.noop_us == 0 && self.results.is_none() {
-            self.inputs.push_back(Input::Finished { task, outcome });
-            return;
-        }
-        let (report, stopped) = self.register_attempt(task);
-        let takes = rebound_proto::agent::noop_takes(self.noop_us, rand::random);
-        tokio::spawn(async move {
-            // The wait ends early if the task is stopped; its result is then ignored anyway.
-            let _ = tokio::time::timeout(takes, stopped).await;
-            report.finished(outcome).await;
-        });
-    }
-
     /// Logs session changes and rare events. Saves the session to disk when the session has changed, or when the worker
     /// has to leave because of a signal or a spot interruption.
     fn log_changes(&mut self) {
@@ -555,16 +484,20 @@ impl Agent {
         self.logged = seen;
     }
 
-    /// Ends idle recogniser processes, closes the stream after the last message, and waits briefly until the server
+    /// Ends all recogniser processes, closes the stream after the last message, and waits briefly until the server
     /// closes it too.
     async fn shut_down(&mut self) {
-        self.runner.end();
-        if self.outgoing.take().is_none() {
-            return;
-        }
-        let over = async { while !matches!(self.link.next().await, None | Some(Event::Down)) {} };
-        if tokio::time::timeout(FAREWELL_TIMEOUT, over).await.is_err() {
-            info!("the server did not end the stream");
-        }
+        self.stops.clear();
+        let farewell = async {
+            let over = async { while !matches!(self.link.next().await, None | Some(Event::Down)) {} };
+            if self.outgoing.take().is_some() && tokio::time::timeout(FAREWELL_TIMEOUT, over).await.is_err() {
+                info!("the server did not end the stream");
+            }
+        };
+        // Servers get SIGTERM now, and a little time.
+        let _ = tokio::join!(
+            farewell,
+            tokio::time::timeout(TERMINATE_GRACE + TREE_GRACE, self.runner.end())
+        );
     }
 }

@@ -169,7 +169,7 @@ async fn measure(args: &BenchArgs) -> Result<BenchResult, String> {
     table::check_type(&args.instance_type)?;
     let manifest =
         Manifest::load(&args.recognisers.join(&args.recogniser)).map_err(|error| error.to_string())?;
-    if args.gpus > 0 && manifest.has_models() && !session::has_cuda()? {
+    if args.gpus > 0 && !manifest.has_program() && !session::has_cuda()? {
         let problem = "ONNX Runtime's library was not built for CUDA, so the processor would run the models";
         return Err(format!("--gpus: {problem}"));
     }
@@ -254,12 +254,12 @@ impl Bench<'_> {
         let after = Total::of(&runner.idle_processes());
         let cpu = after.cpu.saturating_sub(before.cpu);
         let others = Machine::now().others(&machine, cpu);
-        runner.end();
+        runner.end().await;
         Ok(Row {
             slots,
             photos_per_second,
             cpu_seconds: cpu.as_secs_f64() / recognised as f64,
-            memory_mib: self.manifest.has_models().then_some(after.memory_mib),
+            memory_mib: (!self.manifest.has_program()).then_some(after.memory_mib),
             first_result_seconds: first_result.unwrap_or_default().as_secs_f64(),
             recognised,
             others,
@@ -272,6 +272,8 @@ impl Bench<'_> {
             slots,
             threads: self.threads,
             gpus: self.gpus,
+            memory_mib: u32::MAX,
+            scratch: std::env::temp_dir(),
             child_memory_mib: None,
             mark: format!("bench-{}", std::process::id()),
         };

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
+use tokio::sync::RwLock;
 use tracing::warn;
 
 /// The file whose lock keeps a second agent out.
@@ -21,6 +22,47 @@ pub const PHOTO_FOLDER: &str = "photos";
 pub const GALLERY_FOLDER: &str = ".galleries";
 /// The folder for the photos from which crops are cut.
 pub const CROP_FOLDER: &str = ".crops";
+/// The folder for pushed versions of recognisers.
+pub const VERSION_FOLDER: &str = ".versions";
+/// The folder for the temporary files of recognisers' programs.
+pub const SCRATCH_FOLDER: &str = ".scratch";
+
+/// Each deletion of an [`OwnFolder`] holds this for reading.
+static DELETING: RwLock<()> = RwLock::const_new(());
+
+/// A new folder that is deleted when this is dropped. That happens on another thread, because it may take seconds.
+pub struct OwnFolder(PathBuf);
+
+impl OwnFolder {
+    /// Makes a folder with a random name.
+    pub fn new_in(parent: &Path) -> io::Result<OwnFolder> {
+        Ok(OwnFolder(
+            tempfile::TempDir::with_prefix_in("", std::path::absolute(parent)?)?.keep(),
+        ))
+    }
+
+    /// Its whole path.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Waits until all dropped folders are gone.
+    pub async fn deleted() {
+        drop(DELETING.write().await);
+    }
+}
+
+impl Drop for OwnFolder {
+    fn drop(&mut self) {
+        let (path, deleting) = (std::mem::take(&mut self.0), DELETING.try_read());
+        std::thread::spawn(move || {
+            if let Err(error) = fs::remove_dir_all(&path) {
+                warn!(folder = %path.display(), %error, "a folder cannot be deleted");
+            }
+            drop(deleting);
+        });
+    }
+}
 
 /// Keeps aside what has the name of one of the agent's files but is no file, and the same for folders.
 pub fn repair(dir: &Path) {
@@ -29,7 +71,15 @@ pub fn repair(dir: &Path) {
     for path in files.iter().filter(|path| exists(path) && !path.is_file()) {
         keep_aside(path, &"it is not a file");
     }
-    let folders = [TLS_FOLDER, PHOTO_FOLDER, GALLERY_FOLDER, CROP_FOLDER].map(|name| dir.join(name));
+    let folders = [
+        TLS_FOLDER,
+        PHOTO_FOLDER,
+        GALLERY_FOLDER,
+        CROP_FOLDER,
+        VERSION_FOLDER,
+        SCRATCH_FOLDER,
+    ]
+    .map(|name| dir.join(name));
     for path in folders.iter().filter(|path| exists(path) && !path.is_dir()) {
         keep_aside(path, &"it is not a folder");
     }

@@ -14,7 +14,6 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use rebound_agent_protocol::frame::Action;
-use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1;
 use rebound_proto::v1::gallery_reply::Next;
 use rebound_proto::v1::gallery_request::News;
@@ -26,7 +25,7 @@ use tracing::{info, warn};
 use crate::fetch::Fetcher;
 use crate::machine::{Failure, TaskKey};
 use crate::remote::Remote;
-use crate::runner::Runner;
+use crate::runner::{Runner, Version};
 use build::{Builder, PendingUpload};
 use cache::{Cache, CachedGallery};
 
@@ -94,17 +93,12 @@ impl Galleries {
         })))
     }
 
-    /// The gallery for a task whose job names this recogniser. Waits while a worker builds it, or no leader speaks.
-    pub async fn of(&self, task: TaskKey, recogniser: &str) -> Result<SelectedGallery, Failure> {
-        let Some(manifest) = self
-            .0
-            .runner
-            .manifest(recogniser)
-            .filter(|one| one.uses_pictures())
-        else {
+    /// The gallery for a task that this recogniser reads. Waits while a worker builds it, or no leader speaks.
+    pub async fn of(&self, task: TaskKey, version: &Arc<Version>) -> Result<SelectedGallery, Failure> {
+        if !version.manifest.uses_pictures() {
             return Ok(SelectedGallery::default());
-        };
-        let search = self.search(task, manifest);
+        }
+        let search = self.search(task, version);
         let found = Search::clone(&search)
             .wait_for(Option::is_some)
             .await
@@ -125,11 +119,11 @@ impl Galleries {
             given: task.fence,
             lease: rand::random(),
         };
-        Remote::new(self.0.channel.clone(), claim)
+        Remote::new(self.0.channel.clone(), claim, task.task)
     }
 
     /// The search for the gallery of a task's run; begins it if there is none.
-    fn search(&self, task: TaskKey, manifest: &Manifest) -> Arc<Search> {
+    fn search(&self, task: TaskKey, version: &Arc<Version>) -> Arc<Search> {
         let TaskKey { job, fence, .. } = task;
         let mut searches = self.0.searches.lock().unwrap_or_else(PoisonError::into_inner);
         searches.retain(|_, search| search.strong_count() > 0);
@@ -139,10 +133,10 @@ impl Galleries {
         let (tell, search) = watch::channel(None);
         let search = Arc::new(search);
         searches.insert((job, fence), Arc::downgrade(&search));
-        let remote = self.remote(task).for_recogniser(manifest);
-        let (shared, manifest) = (self.0.clone(), manifest.clone());
+        let remote = self.remote(task).for_recogniser(&version.manifest);
+        let (shared, version) = (self.0.clone(), version.clone());
         tokio::spawn(async move {
-            let found = shared.find(&remote, &manifest, &tell).await;
+            let found = shared.find(&remote, &version, &tell).await;
             if let Err(status) = &found
                 && tell.borrow().is_some()
             {
@@ -159,7 +153,7 @@ impl Galleries {
                     status.message()
                 );
                 if !tell.is_closed() {
-                    warn!(job, recogniser = manifest.name, "{why}");
+                    warn!(job, recogniser = version.manifest.name, "{why}");
                 }
                 Failure::new(v1::Cause::Fetch, why)
             });
@@ -175,13 +169,13 @@ impl Shared {
     async fn find(
         &self,
         remote: &Remote,
-        manifest: &Manifest,
+        version: &Arc<Version>,
         tell: &watch::Sender<Option<SearchResult>>,
     ) -> Result<Option<CachedGallery>, Status> {
         let builder = Builder {
             shared: self,
             remote,
-            manifest,
+            version,
         };
         let (mut news, mut losses, mut has_waited) = (None, 0, false);
         loop {
@@ -209,7 +203,7 @@ impl Shared {
                 Ok(Next::Wait(_)) => {
                     if !std::mem::replace(&mut has_waited, true) {
                         info!(
-                            recogniser = manifest.name,
+                            recogniser = version.manifest.name,
                             "photos wait while new pictures or names are described"
                         );
                     }

@@ -5,7 +5,7 @@
 //! - [`agent`]: the loop that feeds events to the state machine and carries out its actions
 //! - [`link`]: the stream to the leader · [`spool`]: results on disk · [`fetch`]: photos · [`runner`]: child processes
 //! - [`recognise`]: recognisers, and the child process that runs one
-//! - [`galleries`]: what they compare packs with · [`remote`]: calls for galleries and uploaded photos
+//! - [`galleries`]: what they compare packs with · [`versions`]: pushed recognisers · [`remote`]: calls for files
 //! - [`imds`]: the identity of the EC2 machine, and notices that it will be taken back · [`results`]: copies of results
 //!   in S3
 //! - [`config`]: flags, environment variables and the TOML file · [`credentials`]: the machine's certificate
@@ -30,3 +30,4 @@ pub mod remote;
 pub mod results;
 pub mod runner;
 pub mod spool;
+pub mod versions;

@@ -157,6 +157,28 @@ impl Failure {
     }
 }
 
+/// What is known of an attempt beside its outcome.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AttemptNotes {
+    /// The first bytes of the digest of the recogniser that made it; `None`: none did.
+    pub version: Option<[u8; 4]>,
+    /// The end of what that recogniser printed, as UTF-8.
+    pub log: Bytes,
+}
+
+impl AttemptNotes {
+    /// For the recogniser with this digest in hex.
+    pub fn new(digest: &str, log: String) -> AttemptNotes {
+        let first = digest
+            .get(..8)
+            .and_then(|first| u32::from_str_radix(first, 16).ok());
+        AttemptNotes {
+            version: first.map(u32::to_be_bytes),
+            log: log.into(),
+        }
+    }
+}
+
 /// The outcome of a task: an attempt has finished, the photo could not be fetched, or the worker hands the task back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
@@ -173,6 +195,8 @@ pub struct Attempt {
     pub started_us: u64,
     /// When the attempt ended, in µs since 1970, by the machine's wall clock; never before `started_us`.
     pub ended_us: u64,
+    /// Which version made the attempt, and what it printed.
+    pub notes: AttemptNotes,
 }
 
 /// A result that the leader has not acknowledged, with the id of the cluster that assigned its task. The id is needed
@@ -194,7 +218,7 @@ pub struct Config {
     /// Random number that distinguishes this process from earlier ones with the same worker name. It is chosen at
     /// startup. A process that resumes a session uses the number of the process that began the session.
     pub boot_nonce: u64,
-    /// How many photos recognisers may work on at a time: 1..=[`limits::MAX_SLOTS`]; other values are clamped.
+    /// How many processes of recognisers may work at a time: 1..=[`limits::MAX_SLOTS`]; other values are clamped.
     pub slots: u32,
     /// CPU, memory and GPUs available to recognisers.
     pub resources: v1::Resources,
@@ -202,6 +226,8 @@ pub struct Config {
     pub pool: Option<v1::Pool>,
     /// Recognisers that the agent offers.
     pub recognisers: Vec<v1::RecogniserRef>,
+    /// What it offers to pushed versions; `None`: it runs none.
+    pub platform: Option<v1::Platform>,
     /// Version of the agent program.
     pub version: String,
     /// Maximum number of results in the spool. Each task in progress reserves room for one.
@@ -240,12 +266,22 @@ pub enum Input {
         /// Success, or why the fetch failed.
         outcome: Result<(), Failure>,
     },
-    /// An attempt ended and its slot is free.
+    /// An attempt ended and has left its slot.
     Finished {
         /// The task that ran.
         task: TaskKey,
         /// The recogniser's answer, or why there is none.
         outcome: Result<Bytes, Failure>,
+        /// Which version made the attempt, and what it printed.
+        notes: AttemptNotes,
+    },
+    /// A task waits for its recogniser to be fetched or loaded, or does so no more. That time says nothing about the
+    /// speed of photos.
+    Loading {
+        /// The task that is being fetched, or that runs.
+        task: TaskKey,
+        /// False: the wait is over.
+        waits: bool,
     },
     /// Time has passed, and a timer may be due.
     Tick,
@@ -279,7 +315,7 @@ pub enum Action {
     },
     /// Give the photo to a recogniser.
     Start {
-        /// Slot number, starting at 0. The slot was free until now.
+        /// Slot number, starting at 0. The slot was free, or has photos of the same spec, whose process takes several.
         slot: u32,
         /// The task to run.
         task: TaskKey,
@@ -432,7 +468,8 @@ impl Machine {
             Input::Server(message) => self.on_server_message(now, message, out),
             Input::Delayed { task } => self.delayed(now, task),
             Input::Fetched { task, outcome } => self.on_fetched(now, task, outcome, out),
-            Input::Finished { task, outcome } => self.on_finished(now, task, outcome, out),
+            Input::Finished { task, outcome, notes } => self.on_finished(now, task, outcome, notes, out),
+            Input::Loading { task, waits } => self.on_loading(now, task, waits),
             Input::Tick => {}
             Input::Leave { why } => self.leave(now, why, true, out),
             Input::InterruptionNotice { within_us } => self.on_interruption_notice(now, within_us, out),

@@ -9,7 +9,7 @@ use rebound_agent::bench::{self, BenchArgs};
 use rebound_agent::config::{LogFormat, Options};
 use rebound_agent::log_copy;
 use rebound_agent::recognise::siglip::install::{self, FetchArgs};
-use rebound_agent::recognise::{ChildArgs, child_main};
+use rebound_agent::recognise::{ChildArgs, child_main, sandbox};
 use tracing::{Level, error};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::MakeWriterExt as _;
@@ -46,10 +46,15 @@ enum Command {
         /// Threads for each photo
         #[arg(long, default_value_t = 1)]
         threads: usize,
-        /// Number of the GPU that runs the models; default: the processor runs them
+        /// Number of a GPU that the recogniser may use; default: the processor runs its models
         #[arg(long, value_name = "N")]
-        gpu: Option<i32>,
+        gpu: Vec<i32>,
+        /// Where a program gets its temporary folder
+        #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
+        scratch: PathBuf,
     },
+    /// Check that this machine can run pushed programs in a sandbox
+    CheckSandbox,
 }
 
 #[derive(Args)]
@@ -68,12 +73,21 @@ fn main() -> ExitCode {
         Some(Command::Recognise {
             recogniser,
             threads,
-            gpu,
+            gpu: gpus,
+            scratch,
         }) => child_main(&ChildArgs {
             recogniser,
             threads,
-            gpu,
+            gpus,
+            scratch,
         }),
+        Some(Command::CheckSandbox) => match sandbox::try_out() {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(why) => {
+                eprintln!("{why}");
+                ExitCode::FAILURE
+            }
+        },
         Some(Command::Run(args)) => run(*args),
         Some(Command::Bench(args)) => run_to_end("bench", bench::run(&args)),
         Some(Command::Fetch(args)) => run_to_end("fetch", async {

@@ -2,6 +2,7 @@
 //!
 //! They use the connection of the agent's stream, so they need no handshake, and their server is reachable.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -37,20 +38,27 @@ const PART_BYTES: u64 = 256 * 1024;
 /// Largest reply, in bytes: room for the list of a full gallery's pictures.
 const REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The cluster, as the holder of one run calls it for galleries and uploaded photos.
+/// The cluster, as the holder of one run calls it for galleries, uploaded photos and pushed versions.
+#[derive(Clone)]
 pub struct Remote {
     channel: watch::Receiver<Option<Channel>>,
     /// The question without news. Its claim also goes with each file.
     request: v1::GalleryRequest,
+    /// The index of the photo for which it calls.
+    task: u64,
 }
 
 impl Remote {
-    pub(crate) fn new(channel: watch::Receiver<Option<Channel>>, claim: v1::Claim) -> Remote {
+    pub(crate) fn new(channel: watch::Receiver<Option<Channel>>, claim: v1::Claim, task: u64) -> Remote {
         let request = v1::GalleryRequest {
             claim: Some(claim),
             ..Default::default()
         };
-        Remote { channel, request }
+        Remote {
+            channel,
+            request,
+            task,
+        }
     }
 
     /// Names the recogniser whose gallery is asked for.
@@ -102,12 +110,76 @@ impl Remote {
             let request = v1::WorkerPhotoRequest {
                 claim: self.request.claim.clone(),
                 uri: uri.to_owned(),
+                task: self.task,
             };
             Ok(save(client.photo(request).await?.into_inner(), to, max_bytes)
                 .await?
                 .0)
         };
         self.call(PHOTO_TIMEOUT, get).await
+    }
+
+    /// Downloads a file of a pushed version. The caller must verify it.
+    pub async fn version_file(
+        &self,
+        version: &str,
+        digest: &str,
+        max_bytes: usize,
+    ) -> Result<Vec<u8>, Status> {
+        let get = |mut client: GalleriesClient<Channel>| async move {
+            let mut parts = client
+                .version_file(self.file_of(version, digest))
+                .await?
+                .into_inner();
+            let mut content = Vec::new();
+            while let Some(part) = parts.message().await? {
+                content.extend_from_slice(&part.content);
+                if content.len() > max_bytes {
+                    return Err(Status::out_of_range(format!(
+                        "the file has more than {max_bytes} bytes"
+                    )));
+                }
+            }
+            Ok(content)
+        };
+        self.call(FILE_TIMEOUT, get).await
+    }
+
+    /// Where that file is in S3.
+    pub async fn version_file_url(
+        &self,
+        version: &str,
+        digest: &str,
+    ) -> Result<v1::VersionFileUrlReply, Status> {
+        let ask = |mut client: GalleriesClient<Channel>| async move {
+            client.version_file_url(self.file_of(version, digest)).await
+        };
+        Ok(self.call(ASK_TIMEOUT, ask).await?.into_inner())
+    }
+
+    /// The secrets of a pushed version.
+    pub async fn version_secrets(&self, version: &str) -> Result<BTreeMap<String, String>, Status> {
+        let ask = |mut client: GalleriesClient<Channel>| async move {
+            let (claim, version) = (self.request.claim.clone(), version.to_owned());
+            client
+                .version_secrets(v1::VersionSecretsRequest { claim, version })
+                .await
+        };
+        Ok(self
+            .call(ASK_TIMEOUT, ask)
+            .await?
+            .into_inner()
+            .secrets
+            .into_iter()
+            .collect())
+    }
+
+    fn file_of(&self, version: &str, digest: &str) -> v1::VersionFileRequest {
+        v1::VersionFileRequest {
+            claim: self.request.claim.clone(),
+            version: version.to_owned(),
+            digest: digest.to_owned(),
+        }
     }
 
     /// Uploads the file with this digest.
@@ -169,10 +241,7 @@ impl Remote {
             {
                 return Err(status);
             }
-            debug!(
-                why = status.message(),
-                "a call for a gallery or a photo is repeated"
-            );
+            debug!(why = status.message(), "a call for a file is repeated");
             sleep(FIRST_PAUSE * (1 << (tries - 1).min(6))).await;
         }
     }

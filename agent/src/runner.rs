@@ -1,39 +1,36 @@
-//! Runs recognisers in child processes, each of which processes one photo at a time. [`Runner::execute`] runs one
-//! photo.
+//! Runs recognisers in child processes. [`Runner::execute`] runs one photo.
 //!
 //! If a photo makes the recogniser hang, crash or use too much memory, only that child dies, and the agent knows which
-//! photo it held. One child of each recogniser starts with the agent, further ones when they are needed. Children are
-//! reused for later photos. At most as many idle children are kept as there are slots.
+//! photos it held. That is one photo, unless the recogniser is a server that takes several. One child of each installed
+//! recogniser starts with the agent, further ones when they are needed. Children are reused for later photos.
 //!
 //! Children die with the thread that started them, so a killed agent leaves none behind. Therefore use the runner only
-//! from a thread that lives as long as the process; the agent's runtime has only that one thread. Before a child of
-//! kind `command` dies, it ends all processes that its program has started.
+//! from a thread that lives as long as the process; the agent's runtime has only that one thread. Before a child with a
+//! program dies, it ends all processes that the program has started.
 
+mod attempt;
 mod child;
 mod gpus;
+mod pool;
 mod self_test;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rebound_agent_protocol::frame::{Action, Outcome, Request};
-use rebound_agent_protocol::manifest::{Kind, Manifest, SELF_TEST_PHOTO};
+use rebound_agent_protocol::frame::Action;
+use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1;
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
-use tracing::{error, info, warn};
+use tempfile::TempPath;
+use tracing::info;
 
+use crate::data_dir::OwnFolder;
 use crate::fetch::Photo;
-use crate::machine::Failure;
 use crate::machine::limits::MAX_RESULT_BYTES;
-use child::{Child, ChildError};
-use gpus::Gpus;
-
-/// Longest time a recogniser may take to load its model, unless a photo may take longer: it warms up on one.
-pub const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::machine::{AttemptNotes, Failure, TaskKey};
+use pool::Pool;
 
 /// How many times to try to start a child before the photo is returned to the cluster.
 pub const LOAD_ATTEMPTS: u32 = 3;
@@ -42,11 +39,11 @@ pub const LOAD_ATTEMPTS: u32 = 3;
 /// the time that a child gets to exit after it has closed its pipe.
 pub const LOAD_RETRY_WAIT: Duration = Duration::from_secs(1);
 
-/// For recognisers of kind `command`, the child process kills the program at the photo's time limit. If the child has
-/// not answered this long after the limit, the agent kills the child.
-pub const COMMAND_GRACE: Duration = Duration::from_secs(2);
+/// The child process of a recogniser with a program kills that program at the photo's time limit. If the child has not
+/// answered this long after the limit, the agent kills the child.
+pub const PROGRAM_GRACE: Duration = Duration::from_secs(2);
 
-/// How long a child of kind `command` gets to end the processes that its program started. After that, the agent kills
+/// How long a child gets to end the processes that its program started. After that, the agent kills
 /// the child and those processes.
 pub const TREE_GRACE: Duration = Duration::from_secs(1);
 
@@ -61,12 +58,16 @@ pub const MIN_CHILD_MEMORY_MIB: u64 = 512;
 pub struct RunnerConfig {
     /// Path of this program; a child process runs its subcommand `recognise`.
     pub program: PathBuf,
-    /// How many photos are processed at a time, and how many idle child processes are kept at most.
+    /// How many processes work at a time.
     pub slots: usize,
     /// Threads that a recogniser may use for one photo.
     pub threads: usize,
     /// Number of the machine's GPUs. For photos whose job asks for a GPU, models run there.
     pub gpus: u32,
+    /// The machine's memory for recognisers, in MiB. Idle processes end when others need it.
+    pub memory_mib: u32,
+    /// The folder in which programs get their temporary folders.
+    pub scratch: PathBuf,
     /// Memory that a child process may allocate, in MiB (`RLIMIT_DATA`); `None`: no limit.
     pub child_memory_mib: Option<u64>,
     /// Marks the processes of this agent's recognisers, see [`tree::MARK`](crate::recognise::tree::MARK). No other
@@ -74,13 +75,42 @@ pub struct RunnerConfig {
     pub mark: String,
 }
 
-/// The recognisers of this machine and their child processes.
+/// A recogniser whose files are on this machine.
+pub struct Version {
+    /// Its manifest.
+    pub manifest: Manifest,
+    /// The secrets that came with a pushed version.
+    pub secrets: BTreeMap<String, String>,
+    /// The folders that stay for as long as a pushed version is in use.
+    pub folders: Vec<Arc<OwnFolder>>,
+}
+
+impl Version {
+    /// An installed recogniser.
+    pub fn installed(manifest: Manifest) -> Arc<Version> {
+        Arc::new(Version {
+            manifest,
+            secrets: BTreeMap::new(),
+            folders: Vec::new(),
+        })
+    }
+
+    /// What its manifest asks for.
+    fn resources(&self) -> v1::Resources {
+        let stated = self.manifest.resources;
+        v1::Resources {
+            milli_cpu: stated.milli_cpu,
+            memory_mib: stated.memory_mib,
+            gpus: stated.gpus,
+        }
+    }
+}
+
+/// The installed recognisers of this machine, and the child processes of all recognisers.
 #[derive(Clone)]
 pub struct Runner {
-    config: Arc<RunnerConfig>,
-    manifests: Arc<BTreeMap<String, Manifest>>,
-    idle: Arc<Mutex<BTreeMap<String, Vec<Child>>>>,
-    gpus: Gpus,
+    pool: Pool,
+    installed: Arc<BTreeMap<String, Arc<Version>>>,
     /// How many of the slots have cores of their own.
     parallel: usize,
     /// Each photo in work holds a weak reference, so these count the busy slots.
@@ -88,10 +118,13 @@ pub struct Runner {
 }
 
 /// One photo to process, and how.
-#[derive(Debug)]
 pub struct Execution {
-    /// The job's spec: the recogniser, whether it needs a GPU, and the photo's time limit.
+    /// The recogniser.
+    pub version: Arc<Version>,
+    /// The job's spec.
     pub spec: Arc<v1::Spec>,
+    /// Photos with the same slot share one process; `None`: this one shares none.
+    pub slot: Option<u32>,
     /// True: use a new child process that handles no other photo.
     pub alone: bool,
     /// The photo. Its file is kept until the recogniser has answered.
@@ -100,8 +133,30 @@ pub struct Execution {
     pub action: Action,
     /// Largest result that the cluster takes, in bytes.
     pub max_result_bytes: usize,
+    /// The photo's task, if it has one.
+    pub task: Option<TaskKey>,
     /// Name of the task in log lines.
     pub label: String,
+}
+
+/// How an [`Execution`] has ended.
+pub struct Executed {
+    /// The result, or why there is none.
+    pub outcome: Result<Bytes, Failure>,
+    /// The file that the result stands for. It must be in the file store before the result is reported.
+    pub file: Option<TempPath>,
+    /// Which version has run, and what it has printed.
+    pub notes: AttemptNotes,
+}
+
+impl From<Failure> for Executed {
+    fn from(failure: Failure) -> Executed {
+        Executed {
+            outcome: Err(failure),
+            file: None,
+            notes: AttemptNotes::default(),
+        }
+    }
 }
 
 /// Why a recogniser is not offered.
@@ -111,167 +166,95 @@ pub enum ProbeError {
     #[error("{0}")]
     Load(String),
     /// It loads, but does not read its known photo as expected.
-    #[error("{SELF_TEST_PHOTO}: {0}")]
+    #[error("{0}")]
     SelfTest(String),
 }
 
 impl Runner {
-    /// Loads each recogniser and has it read its known photo, on a GPU if the machine has one. Returns a runner with the
-    /// recognisers that passed, and the errors of the others.
+    /// Loads each recogniser and has it read its known photo. ONNX models do that on a GPU if the machine has one.
+    /// Returns a runner with the recognisers that passed, and the errors of the others.
     pub async fn probe(
         config: RunnerConfig,
         manifests: Vec<Manifest>,
     ) -> (Runner, Vec<(String, ProbeError)>) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let runner = Runner {
-            parallel: config.slots.min(cores / config.threads.max(1)),
-            busy: Arc::default(),
-            gpus: Gpus::new(config.gpus),
-            config: Arc::new(config),
-            manifests: Arc::new(
-                manifests
-                    .into_iter()
-                    .map(|manifest| (manifest.name.clone(), manifest))
-                    .collect(),
-            ),
-            idle: Arc::default(),
+        let (parallel, gpus) = (config.slots.min(cores / config.threads.max(1)), config.gpus);
+        let pool = &Pool::new(config);
+        let probe = async |version: Arc<Version>| {
+            let mut resources = version.resources();
+            resources.gpus = resources
+                .gpus
+                .max((!version.manifest.has_program()).into())
+                .min(gpus);
+            let child = pool.start(&version, resources).await;
+            let child = child.map_err(|why| ProbeError::Load(why.message))?;
+            self_test::run(&child).await.map_err(ProbeError::SelfTest)?;
+            Ok(child)
         };
-        let probes = runner.manifests.values().map(|manifest| async {
-            let gpu = runner.gpus.take().filter(|_| manifest.has_models());
-            let loaded = match Child::start(&runner.config, manifest, gpu).await {
-                Ok(child) => self_test::run(child, manifest)
-                    .await
-                    .map_err(ProbeError::SelfTest),
-                Err(why) => Err(ProbeError::Load(why)),
+        // Servers load one after the other, because all of them together may not fit into the memory.
+        let turn = tokio::sync::Mutex::new(());
+        let probes = manifests.into_iter().map(|manifest| async {
+            let (name, version) = (manifest.name.clone(), Version::installed(manifest));
+            let _turn = match version.manifest.server() {
+                Some(_) => Some(turn.lock().await),
+                None => None,
             };
-            (manifest.name.clone(), loaded)
+            let loaded = probe(version.clone()).await.map(|child| {
+                info!(
+                    recogniser = name,
+                    load_ms = child.load_ms,
+                    "the recogniser is ready"
+                );
+                pool.put_back(child);
+                version
+            });
+            (name, loaded)
         });
-        let mut failed = Vec::new();
+        let (mut installed, mut failed) = (BTreeMap::new(), Vec::new());
         for (name, loaded) in futures_util::future::join_all(probes).await {
             match loaded {
-                Ok(child) => {
-                    info!(
-                        recogniser = name,
-                        load_ms = child.load_ms,
-                        "the recogniser is ready"
-                    );
-                    runner.put_back(&name, child);
-                }
+                Ok(version) => drop(installed.insert(name, version)),
                 Err(why) => failed.push((name, why)),
             }
         }
-        let came_up = |name: &String| !failed.iter().any(|(down, _)| down == name);
-        let manifests = runner.manifests.iter().filter(|(name, _)| came_up(name));
-        let manifests = manifests
-            .map(|(name, manifest)| (name.clone(), manifest.clone()))
-            .collect();
-        (
-            Runner {
-                manifests: Arc::new(manifests),
-                ..runner
-            },
-            failed,
-        )
+        let runner = Runner {
+            pool: pool.clone(),
+            installed: Arc::new(installed),
+            parallel,
+            busy: Arc::default(),
+        };
+        (runner, failed)
     }
 
-    /// The recognisers that the agent offers, `noop` first.
+    /// The installed recognisers that the agent offers, `noop` first.
     pub fn recognisers(&self) -> Vec<v1::RecogniserRef> {
         let noop = v1::RecogniserRef {
             name: crate::machine::NOOP.to_string(),
-            digest: Bytes::new(),
+            ..Default::default()
         };
-        let others = self.manifests.values().map(|manifest| v1::RecogniserRef {
-            name: manifest.name.clone(),
-            digest: Bytes::copy_from_slice(&manifest.digest()),
+        let others = self.installed.values().map(|version| v1::RecogniserRef {
+            name: version.manifest.name.clone(),
+            digest: Bytes::copy_from_slice(&version.manifest.digest()),
+            resources: Some(version.resources()),
+            concurrency: version.manifest.concurrency(),
         });
         std::iter::once(noop).chain(others).collect()
     }
 
-    /// Processes one photo. When `stop` fires or is dropped, the child is killed and the result must be ignored.
-    pub async fn execute(&self, execution: Execution, stop: oneshot::Receiver<()>) -> Result<Bytes, Failure> {
-        let name = plain_name(&execution.spec.recogniser);
-        let Some(manifest) = self.manifests.get(name) else {
-            return Err(Failure::new(
+    /// The installed recogniser that a job names, as `NAME` or `NAME@PREFIX`.
+    pub fn installed(&self, recogniser: &str) -> Result<Arc<Version>, Failure> {
+        let name = recogniser.split_once('@').map_or(recogniser, |(name, _)| name);
+        let missing = || {
+            Failure::new(
                 v1::Cause::Recogniser,
                 format!("this worker has no recogniser {name:?}"),
-            ));
+            )
         };
-        let (mut stop, _busy) = (stop, Arc::downgrade(&self.busy));
-        let mut child = tokio::select! {
-            child = self.child(manifest, &execution) => child?,
-            _ = &mut stop => return Err(stopped()),
-        };
-        // Descriptors are valid only for the version that the agent has named to the cluster.
-        let is_other = execution.action != Action::Recognise && child.digest != manifest.digest_hex();
-        if is_other || !is_pinned_to(&execution.spec.recogniser, &child.digest) {
-            if execution.alone {
-                child.kill().await;
-            } else {
-                self.put_back(name, child);
-            }
-            let message =
-                format!("this worker's {name} was replaced after the agent had started; restart the agent");
-            // Work for a gallery is handed back, so that no picture gets the blame.
-            let is_photo = matches!(execution.action, Action::Recognise | Action::RecogniseWith(_));
-            let cause = if is_photo {
-                v1::Cause::Recogniser
-            } else {
-                v1::Cause::Released
-            };
-            return Err(Failure::new(cause, message));
-        }
-        if let Err(changed) = execution.photo.check_unchanged().await {
-            self.put_back(name, child);
-            return Err(changed);
-        }
-        let limit = photo_timeout(&execution.spec, manifest);
-        // The photos in work share the idle slots evenly.
-        let spare_slots = (self.parallel / Arc::weak_count(&self.busy)).saturating_sub(1);
-        let request = request(&execution, manifest, limit, spare_slots);
-        let watch = if manifest.kind == Kind::Command {
-            limit + COMMAND_GRACE
-        } else {
-            limit
-        };
-        let asked = tokio::select! {
-            asked = timeout(watch, child.request(request)) => Some(asked),
-            _ = &mut stop => None,
-        };
-        match asked {
-            Some(Ok(Ok(outcome))) => {
-                if execution.alone {
-                    child.kill().await;
-                } else {
-                    self.put_back(name, child);
-                }
-                execution.photo.check_unchanged().await?;
-                outcome_of(outcome)
-            }
-            Some(Ok(Err(ended))) => Err(died_during_attempt(child, ended, &execution.label).await),
-            Some(Err(_)) => {
-                child.kill().await;
-                let message = format!(
-                    "no answer within {} ms; the recogniser was ended",
-                    limit.as_millis()
-                );
-                warn!(task = execution.label, recogniser = name, "{message}");
-                Err(Failure::new(v1::Cause::Timeout, message))
-            }
-            None => {
-                child.kill().await;
-                Err(stopped())
-            }
-        }
+        self.installed.get(name).cloned().ok_or_else(missing)
     }
 
-    /// Processes one local photo outside of any job; `gpus` is the number of GPUs that it asks for. Returns the result,
-    /// or an error message.
-    pub async fn recognise(&self, recogniser: &str, gpus: u32, photo: &Path) -> Result<Bytes, String> {
-        let done = self.run(recogniser, gpus, photo, Action::Recognise).await;
-        done.map_err(|failure| format!("{}: {}", photo.display(), failure.message))
-    }
-
-    /// Like [`Runner::recognise`], for any action.
+    /// Processes one local photo with an installed recogniser, outside of any job; `gpus` is the number of GPUs that it
+    /// asks for.
     pub async fn run(
         &self,
         recogniser: &str,
@@ -279,253 +262,66 @@ impl Runner {
         photo: &Path,
         action: Action,
     ) -> Result<Bytes, Failure> {
-        self.run_on(recogniser, gpus, Photo::Here(photo.to_owned()), action)
-            .await
+        self.run_on(
+            &self.installed(recogniser)?,
+            gpus,
+            Photo::Here(photo.to_owned()),
+            action,
+        )
+        .await
     }
 
-    /// Like [`Runner::run`], for a photo that was fetched.
+    /// Like [`Runner::run`], for any version and for a photo that was fetched.
     pub async fn run_on(
         &self,
-        recogniser: &str,
+        version: &Arc<Version>,
         gpus: u32,
         photo: Photo,
         action: Action,
     ) -> Result<Bytes, Failure> {
-        let resources = v1::Resources {
-            gpus,
-            ..v1::Resources::default()
-        };
         let execution = Execution {
+            version: version.clone(),
             spec: Arc::new(v1::Spec {
-                recogniser: recogniser.to_owned(),
-                resources: Some(resources),
+                recogniser: version.manifest.name.clone(),
+                resources: Some(v1::Resources {
+                    gpus,
+                    ..version.resources()
+                }),
                 ..v1::Spec::default()
             }),
+            slot: None,
             alone: false,
             label: photo.path().display().to_string(),
             photo,
             action,
             max_result_bytes: MAX_RESULT_BYTES,
+            task: None,
         };
-        // This call is never cancelled. Keep the sender until the photo is done, because dropping it would cancel it.
-        let (_go_on, stop) = oneshot::channel();
-        self.execute(execution, stop).await
+        self.execute(execution, std::future::pending(), |_| async {})
+            .await
+            .outcome
     }
 
-    /// The manifest of the recogniser that a job names, as `NAME` or `NAME@PREFIX`.
-    pub fn manifest(&self, recogniser: &str) -> Option<&Manifest> {
-        self.manifests.get(plain_name(recogniser))
-    }
-
-    /// How many photos are processed at a time.
+    /// How many processes work at a time.
     pub fn slots(&self) -> usize {
-        self.config.slots
+        self.pool.config.slots
     }
 
     /// The ids of all idle child processes.
     pub fn idle_processes(&self) -> Vec<u32> {
-        self.idle().values().flatten().filter_map(Child::pid).collect()
+        self.pool.idle_processes()
     }
 
-    /// Ends all idle child processes.
-    pub fn end(&self) {
-        self.idle().clear();
+    /// Ends the idle processes of pushed versions, so that their files can be deleted.
+    pub async fn end_pushed(&self) {
+        self.pool
+            .end_idle(|child| child.version.manifest.package.is_some())
+            .await;
     }
 
-    fn idle(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Child>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Keeps a child for later photos. If there are then more idle children than slots, ends one of them. It prefers to
-    /// end a child of another recogniser, because the one just used is likely to be needed again.
-    fn put_back(&self, name: &str, child: Child) {
-        let mut idle = self.idle();
-        idle.entry(name.to_string()).or_default().push(child);
-        if idle.values().map(Vec::len).sum::<usize>() > self.config.slots {
-            let other = idle
-                .iter()
-                .find(|(other, children)| *other != name && !children.is_empty());
-            let from = other.map_or(name.to_string(), |(other, _)| other.clone());
-            idle.entry(from).or_default().pop();
-        }
-    }
-
-    /// Returns a live idle child of this recogniser, or starts one. For a photo that must run alone, always starts a
-    /// new child, and first kills the idle child that it would otherwise have returned.
-    async fn child(&self, manifest: &Manifest, execution: &Execution) -> Result<Child, Failure> {
-        let (spec, fresh) = (&execution.spec, execution.alone);
-        let wants_gpu = spec.resources.as_ref().is_some_and(|all| all.gpus > 0);
-        let on_gpu = wants_gpu && self.config.gpus > 0 && manifest.has_models();
-        if let Some(child) = self.take_idle(
-            &manifest.name,
-            &spec.recogniser,
-            execution.action.gallery(),
-            on_gpu,
-        ) {
-            if fresh {
-                child.kill().await;
-            } else {
-                return Ok(child);
-            }
-        }
-        let mut wait = LOAD_RETRY_WAIT;
-        let mut attempt = 1;
-        loop {
-            let gpu = on_gpu.then(|| self.gpus.take()).flatten();
-            match Child::start(&self.config, manifest, gpu).await {
-                Ok(child) => {
-                    if child.digest != manifest.digest_hex() {
-                        warn!(
-                            recogniser = manifest.name,
-                            "the recogniser was replaced after the agent had started; restart the agent, so that the \
-                             cluster learns which version it has"
-                        );
-                    }
-                    return Ok(child);
-                }
-                Err(why) if attempt == LOAD_ATTEMPTS => {
-                    error!(
-                        recogniser = manifest.name,
-                        why, "a recogniser that was ready before does not load"
-                    );
-                    return Err(Failure::new(
-                        v1::Cause::Released,
-                        format!("{} does not load: {why}", manifest.name),
-                    ));
-                }
-                Err(why) => warn!(
-                    recogniser = manifest.name,
-                    why, attempt, "the recogniser did not load; trying again"
-                ),
-            }
-            sleep(wait).await;
-            wait *= 2;
-            attempt += 1;
-        }
-    }
-
-    /// Takes an idle child of this recogniser: one on a GPU if `on_gpu` is set, else one on the CPU. Prefers the
-    /// version (digest) that `wanted` names, and then one that has this gallery, but accepts any. If it finds no child
-    /// and there are as many idle children as slots, it ends one to make room for a new child.
-    fn take_idle(&self, name: &str, wanted: &str, gallery: Option<&str>, on_gpu: bool) -> Option<Child> {
-        let mut idle = self.idle();
-        while let Some(children) = idle.get_mut(name) {
-            let found = |fits: &dyn Fn(&Child) -> bool| {
-                children
-                    .iter()
-                    .rposition(|child| child.is_on_gpu() == on_gpu && fits(child))
-            };
-            // If the recogniser's files were replaced while the agent ran, idle children may have either version.
-            let pinned = |child: &Child| is_pinned_to(wanted, &child.digest);
-            let best = found(&|child| pinned(child) && child.gallery.as_deref() == gallery);
-            let Some(at) = best.or_else(|| found(&pinned)).or_else(|| found(&|_| true)) else {
-                break;
-            };
-            let mut child = children.remove(at);
-            if child.is_alive() {
-                return Some(child);
-            }
-            warn!(recogniser = name, "an idle recogniser has died");
-        }
-        if idle.values().map(Vec::len).sum::<usize>() >= self.config.slots
-            && let Some(children) = idle.values_mut().find(|children| !children.is_empty())
-        {
-            children.pop();
-        }
-        None
-    }
-}
-
-fn plain_name(recogniser: &str) -> &str {
-    recogniser.split_once('@').map_or(recogniser, |(name, _)| name)
-}
-
-/// True if a job that asks for `recogniser` accepts the version with this digest (in hex). `NAME@PREFIX` accepts
-/// digests that start with the prefix; a plain name accepts all.
-fn is_pinned_to(recogniser: &str, digest: &str) -> bool {
-    let pin = recogniser.split_once('@').map_or("", |(_, pin)| pin);
-    digest.starts_with(&pin.to_ascii_lowercase())
-}
-
-fn photo_timeout(spec: &v1::Spec, manifest: &Manifest) -> Duration {
-    let limit = match spec.photo_timeout_us {
-        0 => Duration::from_millis(manifest.limits.photo_timeout_ms),
-        us => Duration::from_micros(us),
-    };
-    limit.min(MAX_PHOTO_TIMEOUT)
-}
-
-fn request(execution: &Execution, manifest: &Manifest, limit: Duration, spare_slots: usize) -> Request {
-    Request {
-        id: 0,
-        path: execution.photo.path().to_owned(),
-        max_photo_bytes: manifest.limits.max_photo_bytes,
-        max_pixels: manifest.limits.max_pixels,
-        max_result_bytes: execution.max_result_bytes,
-        timeout_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX).max(1),
-        action: execution.action.clone(),
-        spare_slots,
-    }
-}
-
-fn stopped() -> Failure {
-    Failure::new(v1::Cause::Released, "it was stopped")
-}
-
-fn outcome_of(outcome: Outcome) -> Result<Bytes, Failure> {
-    match outcome {
-        Outcome::Ok(value) => serde_json::to_vec(&value).map(Bytes::from).map_err(|error| {
-            Failure::new(
-                v1::Cause::Recogniser,
-                format!("its answer cannot be written: {error}"),
-            )
-        }),
-        Outcome::Error(failure) => Err(failure.into()),
-    }
-}
-
-async fn died_during_attempt(child: Child, error: ChildError, label: &str) -> Failure {
-    let failure = match error {
-        ChildError::Gone => {
-            let how = child.wait().await;
-            Failure::new(
-                v1::Cause::Crashed,
-                format!("the recogniser's process {how} while it held this photo"),
-            )
-        }
-        ChildError::BadReply(why) => {
-            child.kill().await;
-            Failure::new(
-                v1::Cause::Recogniser,
-                format!("the recogniser's process was ended: {why}"),
-            )
-        }
-    };
-    warn!(task = label, "{}", failure.message);
-    failure
-}
-
-impl From<rebound_agent_protocol::frame::Failure> for Failure {
-    fn from(failure: rebound_agent_protocol::frame::Failure) -> Failure {
-        use rebound_agent_protocol::frame::FailureCause;
-        let cause = match failure.cause {
-            FailureCause::Input => v1::Cause::Input,
-            FailureCause::Fetch => v1::Cause::Fetch,
-            FailureCause::Recogniser => v1::Cause::Recogniser,
-            FailureCause::Timeout => v1::Cause::Timeout,
-            FailureCause::ResultTooLarge => v1::Cause::ResultTooLarge,
-        };
-        Failure::new(cause, failure.message)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_pinned_version_is_told_from_others() {
-        for recogniser in ["shelf", "shelf@", "shelf@ab1", "shelf@AB12"] {
-            assert!(super::is_pinned_to(recogniser, "ab12"), "{recogniser}");
-        }
-        assert!(!super::is_pinned_to("shelf@ab13", "ab12"));
+    /// Ends all idle child processes, and waits until all children are gone. No photo may be in work.
+    pub async fn end(&self) {
+        self.pool.end_idle(|_| true).await;
+        self.pool.ended().await;
     }
 }

@@ -10,6 +10,7 @@ fn one(task: u64, size: usize) -> Spooled {
         compressed: false,
         started_us: task,
         ended_us: task,
+        notes: Default::default(),
     };
     Spooled {
         cluster: "blue".into(),

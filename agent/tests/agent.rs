@@ -141,6 +141,7 @@ fn spec(id: u64, recogniser: &str, photo_timeout_ms: u64) -> v1::Spec {
         recogniser: recogniser.to_string(),
         resources: Some(v1::Resources::default()),
         photo_timeout_us,
+        ..Default::default()
     }
 }
 

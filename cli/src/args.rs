@@ -51,7 +51,7 @@ impl CommandLine for Cli {
 /// The commands of `rebound`, in the order of its help. [`crate::help`] says where each group begins.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Submit photos: a job specification, a directory, a glob, a list of photos, or - for stdin
+    /// Submit photos: a job specification, a directory, a glob, an S3 prefix, a list of photos, or - for stdin
     Submit(cmd::submit::SubmitArgs),
     /// The report of a store visit: what is missing on the shelves, what is wrong, and what to do now
     Report(cmd::shelf::ReportArgs),
@@ -61,10 +61,10 @@ pub enum Command {
     /// Uploaded photos: show, set, delete
     #[command(subcommand)]
     Uploads(cmd::uploads::UploadsCommand),
-    /// Jobs: list, show, explain, watch, wait, cancel, retry, results, report
+    /// Jobs: list, show, explain, watch, wait, cancel, retry, rerun, compare, results, download, report
     #[command(subcommand)]
     Job(cmd::job::JobCommand),
-    /// Tasks: the photos of a job, one by one
+    /// Tasks: the photos of a job, with their logs
     #[command(subcommand)]
     Task(cmd::task::TaskCommand),
     /// What should be on the shelves (products, stores, prices, planograms): import, export, check, show, rollback
@@ -87,6 +87,9 @@ pub enum Command {
     /// People and programs that may use the cluster: add, list, revoke
     #[command(subcommand)]
     User(cmd::user::UserCommand),
+    /// Your own models, as versions in the cluster: new, push, list, use, delete
+    #[command(subcommand)]
+    Recogniser(cmd::recogniser::RecogniserCommand),
     /// The audit log, which says who changed what and who was refused: list, verify, export, keep
     #[command(subcommand)]
     Audit(cmd::audit::AuditCommand),

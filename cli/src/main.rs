@@ -5,6 +5,7 @@ mod args;
 mod cmd;
 mod help;
 mod limits;
+mod pack;
 mod spec;
 
 use std::process::ExitCode;
@@ -53,6 +54,7 @@ fn run(ctx: &mut Context, command: Command) -> Result<Exit, Failure> {
         Command::Insight(command) => ctx.block_on(cmd::insight::run, *command),
         Command::Daily(args) => ctx.block_on(cmd::daily::run, args),
         Command::Webhook(command) => ctx.block_on(cmd::shelf::webhook, command),
+        Command::Recogniser(command) => ctx.block_on(cmd::recogniser::run, command),
         Command::Task(command) => ctx.block_on(cmd::task::run, command),
         Command::Worker(command) => ctx.block_on(cmd::worker::run, command),
         Command::Scale(command) => ctx.block_on(cmd::scale::run, command),

@@ -135,6 +135,8 @@ fn worker(id: u64, name: &str, state: &str, recogniser: &str) -> Worker {
         recognisers: vec![RecogniserRef {
             name: recogniser.into(),
             digest: vec![0xab; 32].into(),
+            concurrency: 0,
+            resources: None,
         }],
         ..Worker::default()
     }

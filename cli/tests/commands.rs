@@ -343,6 +343,8 @@ fn workers_are_listed_shown_and_drained() {
         recognisers: vec![RecogniserRef {
             name: "grocery81".into(),
             digest: vec![0xab; 32].into(),
+            concurrency: 0,
+            resources: None,
         }],
         ..Default::default()
     };

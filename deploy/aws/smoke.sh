@@ -44,7 +44,7 @@ check_this_machine() {
   fi
   cp -r "$module"/. .
   cp "$archive" rebound.tar.gz
-  tar --extract --file rebound.tar.gz --wildcards 'opt/rebound/rebound*' 'opt/rebound/age*'
+  tar --extract --file rebound.tar.gz --wildcards 'opt/rebound/rebound*' 'opt/rebound/age*' opt/rebound/recognisers/shelf
   rebound --version
   printf '%s = "%s"\n' cluster "$name" home "$AWS_REGION" release rebound.tar.gz destroy_data true >terraform.tfvars
 }
@@ -191,7 +191,8 @@ commands=() claims=() proved=() groups=() applying='' log=$folder/smoke.log
 step check_this_machine "this machine has the tools, and runs the archive"
 step check_the_account "the account passes the checks of plan, quotas and server type"
 while read -r line; do
-  step "$line"
+  # The small model takes the same way to the workers, and needs no download.
+  step "${line/push shelf-large/push shelf}"
   if [[ $line = "rebound policy apply"* ]]; then step "rebound scale set --instances 2 --hour-usd 1 --day-usd 1"; fi
 done < <(sed -n '/^tofu init/,$ { /^```/q; s/  *# .*//; p }' "$module/README.md")
 [[ ${commands[*]} = *--day-usd* ]] || fail "$module/README.md lacks the lines from \`tofu init\` to \`rebound policy apply\`."

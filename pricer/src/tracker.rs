@@ -337,6 +337,9 @@ impl MarketTracker {
             basis: self.basis(&row.pool, now),
             on_demand: row.on_demand,
             recent: recent_prices(points, now),
+            is_arm: facts
+                .as_ref()
+                .is_some_and(|facts| facts.arch == crate::catalogue::Arch::Arm),
             vcpus: facts.map_or(0, |facts| facts.vcpu),
             resources,
             interruptions: row.risk.interruptions_ppm_hour,

@@ -54,6 +54,14 @@ pub fn document_parts(content: &Bytes) -> impl Iterator<Item = (u32, Bytes, bool
     })
 }
 
+/// The digest in hex of the file that a result stands for, if the recogniser's answer was large or binary.
+pub fn answer_file(result: &[u8]) -> Option<&str> {
+    let digest = result.strip_prefix(br#"{"answer_file":""#)?.get(..64)?;
+    str::from_utf8(digest)
+        .ok()
+        .filter(|_| digest.iter().all(u8::is_ascii_hexdigit))
+}
+
 /// Messages of the protocol's version 1.
 #[rustfmt::skip]
 #[allow(clippy::all, missing_docs)]

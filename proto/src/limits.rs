@@ -15,6 +15,10 @@ pub const DOCUMENT_PART_BYTES_MAX: usize = 256 * 1024;
 pub const LIST_MAX: u32 = 1_000;
 /// Longest result, in bytes. Of a compressed result, the content counts.
 pub const RESULT_BYTES_MAX: usize = 64 * 1024;
+/// Longest log of one attempt, in bytes.
+pub const ATTEMPT_LOG_BYTES_MAX: usize = 8 * 1024;
+/// Longest parameters of a job, in bytes. They must fit into a header of an HTTP request twice.
+pub const PARAMETERS_BYTES_MAX: usize = 2_048;
 /// Maximum number of results in one page of a job's results.
 pub const RESULTS_PAGE_MAX: u32 = 256;
 /// Longest message between servers, in bytes.

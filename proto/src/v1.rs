@@ -29,6 +29,22 @@ pub struct RecogniserRef {
     /// sha256 of the manifest file, 32 bytes; empty for the built-in `noop`.
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
+    /// What its manifest asks for; absent: nothing.
+    #[prost(message, optional, tag = "3")]
+    pub resources: ::core::option::Option<Resources>,
+    /// How many photos one of its processes takes at a time; 0 means 1.
+    #[prost(uint32, tag = "4")]
+    pub concurrency: u32,
+}
+/// What a worker offers to pushed versions of recognisers, or what such a version needs.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Platform {
+    /// For a version, unspecified means any.
+    #[prost(enumeration = "Arch", tag = "1")]
+    pub arch: i32,
+    /// The worker can run programs in a sandbox, or the version has a program.
+    #[prost(bool, tag = "2")]
+    pub sandbox: bool,
 }
 /// Why a call was refused. Sent in the details of the gRPC status.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -174,6 +190,35 @@ impl Market {
             "MARKET_UNSPECIFIED" => Some(Self::Unspecified),
             "MARKET_SPOT" => Some(Self::Spot),
             "MARKET_ON_DEMAND" => Some(Self::OnDemand),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Arch {
+    Unspecified = 0,
+    X8664 = 1,
+    Arm64 = 2,
+}
+impl Arch {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ARCH_UNSPECIFIED",
+            Self::X8664 => "ARCH_X86_64",
+            Self::Arm64 => "ARCH_ARM64",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ARCH_UNSPECIFIED" => Some(Self::Unspecified),
+            "ARCH_X86_64" => Some(Self::X8664),
+            "ARCH_ARM64" => Some(Self::Arm64),
             _ => None,
         }
     }
@@ -1150,10 +1195,11 @@ pub struct Label {
 pub struct JobSpec {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Name of a recogniser as installed on workers. The form `name@hex` also requires that the sha256 of the recogniser's
-    /// manifest begins with `hex`, in lower case.
+    /// Name of a recogniser that was pushed, or is installed on workers. The form `name@hex` also requires that the sha256
+    /// of the recogniser's manifest begins with `hex`, in lower case. A job shows the pushed version that it got.
     #[prost(string, tag = "2")]
     pub recogniser: ::prost::alloc::string::String,
+    /// What is 0 here comes from the recogniser's manifest.
     #[prost(message, optional, tag = "3")]
     pub resources: ::core::option::Option<Resources>,
     /// 0 to 100; higher goes first.
@@ -1183,6 +1229,9 @@ pub struct JobSpec {
     /// Absent: true if `priority` is 0.
     #[prost(bool, optional, tag = "13")]
     pub priority_is_default: ::core::option::Option<bool>,
+    /// A JSON object of at most 2 048 bytes, which a recogniser's program gets with each photo. Needs cluster version 16.
+    #[prost(string, tag = "14")]
+    pub parameters: ::prost::alloc::string::String,
     /// When the whole job should be done. If the job is created open for more photos, `deadline_in_us` counts separately
     /// for each photo, from its arrival. The deadline is not a timeout for API calls.
     /// A job with the label `visit` and no deadline gets its environment's `visit_deadline_us`.
@@ -1461,6 +1510,9 @@ pub struct TaskResult {
     /// header has the length of its content, at most 65 536 bytes.
     #[prost(bytes = "bytes", tag = "11")]
     pub compressed_output: ::prost::bytes::Bytes,
+    /// The version of the recogniser that made this outcome: the first eight hex digits of its digest. Empty: not known.
+    #[prost(string, tag = "12")]
+    pub version: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskRequest {
@@ -1470,6 +1522,9 @@ pub struct TaskRequest {
     pub job: u64,
     #[prost(uint64, tag = "3")]
     pub task: u64,
+    /// True: the reply has `logs`.
+    #[prost(bool, tag = "4")]
+    pub with_logs: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TaskReply {
@@ -1502,6 +1557,22 @@ pub struct TaskReply {
     /// How often a recogniser crashed or timed out on this photo.
     #[prost(uint32, tag = "30")]
     pub deaths: u32,
+    /// For each attempt during which the recogniser printed something, the oldest first.
+    #[prost(message, repeated, tag = "31")]
+    pub logs: ::prost::alloc::vec::Vec<AttemptLog>,
+}
+/// The end of what a recogniser printed during an attempt: 8 KiB if the attempt failed, else 1 KiB.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttemptLog {
+    #[prost(uint64, tag = "1")]
+    pub worker: u64,
+    /// Unspecified if the attempt succeeded.
+    #[prost(enumeration = "Cause", tag = "2")]
+    pub cause: i32,
+    #[prost(uint64, tag = "3")]
+    pub ended_us: u64,
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
 }
 /// An attempt that ended without a recorded result.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1918,6 +1989,9 @@ pub struct Worker {
     /// that recogniser, and this text says why. Empty if the worker is healthy.
     #[prost(string, tag = "19")]
     pub unhealthy: ::prost::alloc::string::String,
+    /// Absent: the worker runs no pushed versions.
+    #[prost(message, optional, tag = "20")]
+    pub platform: ::core::option::Option<Platform>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainWorkerRequest {
@@ -4889,6 +4963,9 @@ pub struct Hello {
     /// Set on EC2 only.
     #[prost(message, optional, tag = "13")]
     pub identity: ::core::option::Option<Identity>,
+    /// Absent: the agent knows neither pushed versions nor the parameters of jobs.
+    #[prost(message, optional, tag = "14")]
+    pub platform: ::core::option::Option<Platform>,
 }
 /// The instance identity document that EC2 signed, byte for byte as the metadata service returns it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4951,6 +5028,9 @@ pub struct Pace {
     /// Elapsed time of the longest-running photo of this spec that is now in a slot; 0: there is none.
     #[prost(uint64, tag = "3")]
     pub running_us: u64,
+    /// How many photos of this spec the worker can work on at a time; 0: as many as it has slots.
+    #[prost(uint32, tag = "4")]
+    pub parallel: u32,
 }
 /// How much of a run has started: all its tasks with an index below `next`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5006,6 +5086,12 @@ pub struct ResultRun {
     /// tasks succeeded, and after a Welcome with `accepts_compressed`.
     #[prost(bytes = "bytes", tag = "10")]
     pub compressed_outputs: ::prost::bytes::Bytes,
+    /// The first four bytes of the digest of the recogniser that made all these attempts; empty: none did.
+    #[prost(bytes = "bytes", tag = "11")]
+    pub version: ::prost::bytes::Bytes,
+    /// What the recogniser printed during each attempt, as UTF-8. Empty if it printed nothing during any.
+    #[prost(bytes = "bytes", repeated, tag = "12")]
+    pub logs: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// The agent wants to leave the cluster: assign it nothing more. It returns unstarted tasks as results with
 /// CAUSE_RELEASED.
@@ -5131,6 +5217,18 @@ pub struct Spec {
     pub resources: ::core::option::Option<Resources>,
     #[prost(uint64, tag = "4")]
     pub photo_timeout_us: u64,
+    /// A JSON object for the recogniser; empty: none.
+    #[prost(string, tag = "5")]
+    pub parameters: ::prost::alloc::string::String,
+    /// The digest of a pushed version, which the worker must fetch; empty: the recogniser is installed.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub version: ::prost::bytes::Bytes,
+    /// How many photos share one slot and one process; 0 means 1.
+    #[prost(uint32, tag = "7")]
+    pub concurrency: u32,
+    /// True: each task reads the version's sample, whatever its URI is.
+    #[prost(bool, tag = "8")]
+    pub trial: bool,
 }
 /// Verdicts on reported results. The agent may delete a result from its spool only after its verdict.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10546,6 +10644,9 @@ pub struct Visit {
     /// The ids of up to 10 other visits that have one of this visit's uploaded photos.
     #[prost(string, repeated, tag = "15")]
     pub same_photos: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The pushed version that reads its photos, as `NAME@PREFIX`; empty: none.
+    #[prost(string, tag = "16")]
+    pub version: ::prost::alloc::string::String,
 }
 /// What a visit's report says, in short.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
@@ -13768,12 +13869,52 @@ pub struct PictureProblem {
     pub missing: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VersionFileRequest {
+    #[prost(message, optional, tag = "1")]
+    pub claim: ::core::option::Option<Claim>,
+    /// The digests of the version and of the file.
+    #[prost(string, tag = "2")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub digest: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VersionFileUrlReply {
+    /// A signed address in S3; empty: the file store is not in S3.
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// The request must have these headers.
+    #[prost(map = "string, string", tag = "2")]
+    pub headers: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VersionSecretsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub claim: ::core::option::Option<Claim>,
+    #[prost(string, tag = "2")]
+    pub version: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VersionSecretsReply {
+    #[prost(map = "string, string", tag = "1")]
+    pub secrets: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkerPhotoRequest {
     #[prost(message, optional, tag = "1")]
     pub claim: ::core::option::Option<Claim>,
     /// `upload:///VISIT/PHOTO`, in the claim's environment.
     #[prost(string, tag = "2")]
     pub uri: ::prost::alloc::string::String,
+    /// The photo's index in the claim's job. It counts only if that is not the job with which the photo was uploaded.
+    #[prost(uint64, tag = "3")]
+    pub task: u64,
 }
 /// Why a worker may use the files of an environment: it holds photos of one of its jobs, or the lease for its gallery.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14499,7 +14640,7 @@ pub mod galleries_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Calls of workers whose recogniser compares packs with pictures. Any server answers.
+    /// Calls of workers for the files that their photos need, such as galleries. Any server answers.
     #[derive(Debug, Clone)]
     pub struct GalleriesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -14664,6 +14805,81 @@ pub mod galleries_client {
                 .insert(GrpcMethod::new("rebound.v1.Galleries", "Photo"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// A file of a pushed version. The claim's worker must hold photos of that version.
+        pub async fn version_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VersionFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::FilePart>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Galleries/VersionFile",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Galleries", "VersionFile"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Where the worker can download such a file without a server.
+        pub async fn version_file_url(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VersionFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VersionFileUrlReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Galleries/VersionFileUrl",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Galleries", "VersionFileUrl"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The secrets of that version.
+        pub async fn version_secrets(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VersionSecretsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VersionSecretsReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Galleries/VersionSecrets",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Galleries", "VersionSecrets"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -14711,8 +14927,38 @@ pub mod galleries_server {
             &self,
             request: tonic::Request<super::WorkerPhotoRequest>,
         ) -> std::result::Result<tonic::Response<Self::PhotoStream>, tonic::Status>;
+        /// Server streaming response type for the VersionFile method.
+        type VersionFileStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::FilePart, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// A file of a pushed version. The claim's worker must hold photos of that version.
+        async fn version_file(
+            &self,
+            request: tonic::Request<super::VersionFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::VersionFileStream>,
+            tonic::Status,
+        >;
+        /// Where the worker can download such a file without a server.
+        async fn version_file_url(
+            &self,
+            request: tonic::Request<super::VersionFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VersionFileUrlReply>,
+            tonic::Status,
+        >;
+        /// The secrets of that version.
+        async fn version_secrets(
+            &self,
+            request: tonic::Request<super::VersionSecretsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VersionSecretsReply>,
+            tonic::Status,
+        >;
     }
-    /// Calls of workers whose recogniser compares packs with pictures. Any server answers.
+    /// Calls of workers for the files that their photos need, such as galleries. Any server answers.
     #[derive(Debug)]
     pub struct GalleriesServer<T> {
         inner: Arc<T>,
@@ -14967,6 +15213,142 @@ pub mod galleries_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Galleries/VersionFile" => {
+                    #[allow(non_camel_case_types)]
+                    struct VersionFileSvc<T: Galleries>(pub Arc<T>);
+                    impl<
+                        T: Galleries,
+                    > tonic::server::ServerStreamingService<super::VersionFileRequest>
+                    for VersionFileSvc<T> {
+                        type Response = super::FilePart;
+                        type ResponseStream = T::VersionFileStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VersionFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Galleries>::version_file(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VersionFileSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Galleries/VersionFileUrl" => {
+                    #[allow(non_camel_case_types)]
+                    struct VersionFileUrlSvc<T: Galleries>(pub Arc<T>);
+                    impl<
+                        T: Galleries,
+                    > tonic::server::UnaryService<super::VersionFileRequest>
+                    for VersionFileUrlSvc<T> {
+                        type Response = super::VersionFileUrlReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VersionFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Galleries>::version_file_url(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VersionFileUrlSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Galleries/VersionSecrets" => {
+                    #[allow(non_camel_case_types)]
+                    struct VersionSecretsSvc<T: Galleries>(pub Arc<T>);
+                    impl<
+                        T: Galleries,
+                    > tonic::server::UnaryService<super::VersionSecretsRequest>
+                    for VersionSecretsSvc<T> {
+                        type Response = super::VersionSecretsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VersionSecretsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Galleries>::version_secrets(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VersionSecretsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -17762,6 +18144,835 @@ pub mod uploads_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "rebound.v1.Uploads";
     impl<T> tonic::server::NamedService for UploadsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PushRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The environment that may use the version, beside those of earlier pushes; empty: all may.
+    #[prost(string, tag = "3")]
+    pub environment: ::prost::alloc::string::String,
+    /// The sha256 of the manifest in hex, which is itself one of the stored files.
+    #[prost(string, tag = "4")]
+    pub digest: ::prost::alloc::string::String,
+    /// The digests of the other files: the parts of the layers that the manifest lists.
+    #[prost(string, repeated, tag = "5")]
+    pub parts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Size of all parts together.
+    #[prost(uint64, tag = "6")]
+    pub bytes: u64,
+    /// What the manifest says.
+    #[prost(message, optional, tag = "7")]
+    pub resources: ::core::option::Option<Resources>,
+    #[prost(uint32, tag = "8")]
+    pub concurrency: u32,
+    #[prost(message, optional, tag = "9")]
+    pub platform: ::core::option::Option<Platform>,
+    #[prost(map = "string, string", tag = "10")]
+    pub secrets: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// False: once the version has passed its trial, its name means it. True: only jobs that name its digest use it.
+    #[prost(bool, tag = "11")]
+    pub keep_current: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VersionsRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// Only the versions with this name; empty: all.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VersionsReply {
+    /// By name, the newest first.
+    #[prost(message, repeated, tag = "1")]
+    pub versions: ::prost::alloc::vec::Vec<RecogniserVersion>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseVersionRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// `NAME@PREFIX`. With `NAME` alone, the name means no version any more: jobs use what is installed on workers.
+    #[prost(string, tag = "2")]
+    pub recogniser: ::prost::alloc::string::String,
+    /// The environment for which the name changes its meaning; empty: all that have no choice of their own.
+    #[prost(string, tag = "3")]
+    pub environment: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteVersionRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// `NAME@PREFIX`.
+    #[prost(string, tag = "2")]
+    pub recogniser: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VersionReply {
+    /// Absent if the name means no version now.
+    #[prost(message, optional, tag = "1")]
+    pub version: ::core::option::Option<RecogniserVersion>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecogniserVersion {
+    /// `NAME@PREFIX`, as jobs name it.
+    #[prost(string, tag = "1")]
+    pub recogniser: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub digest: ::prost::alloc::string::String,
+    /// The environments that may use it. An empty text stands for all.
+    #[prost(string, repeated, tag = "3")]
+    pub environments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(enumeration = "VersionState", tag = "4")]
+    pub state: i32,
+    /// The environments in which its name means it. An empty text stands for all that have no choice of their own.
+    #[prost(string, repeated, tag = "5")]
+    pub current_in: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub pushed_us: u64,
+    #[prost(uint64, tag = "7")]
+    pub bytes: u64,
+    #[prost(message, optional, tag = "8")]
+    pub resources: ::core::option::Option<Resources>,
+    #[prost(uint32, tag = "9")]
+    pub concurrency: u32,
+    #[prost(message, optional, tag = "10")]
+    pub platform: ::core::option::Option<Platform>,
+    /// The names of its secrets.
+    #[prost(string, repeated, tag = "11")]
+    pub secrets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time that buying allows a new machine to fetch and load it.
+    #[prost(uint64, tag = "12")]
+    pub load_us: u64,
+    /// The environments in which its name meant it before the present version, like `current_in`.
+    #[prost(string, repeated, tag = "19")]
+    pub previous_in: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The other fields are set only for admins, and for a version that only the caller's environment may use.
+    #[prost(string, tag = "13")]
+    pub pushed_by: ::prost::alloc::string::String,
+    /// The job of its last trial, and that job's environment.
+    #[prost(uint64, tag = "14")]
+    pub trial_job: u64,
+    #[prost(string, tag = "15")]
+    pub trial_environment: ::prost::alloc::string::String,
+    /// Why its last trial failed.
+    #[prost(string, tag = "16")]
+    pub why: ::prost::alloc::string::String,
+    /// Photos that it has read, and what their attempts cost on bought machines.
+    #[prost(uint64, tag = "17")]
+    pub photos: u64,
+    #[prost(uint64, tag = "18")]
+    pub cost_micro_usd: u64,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum VersionState {
+    Unspecified = 0,
+    /// Its first trial runs. It takes no jobs yet.
+    OnTrial = 1,
+    Ready = 2,
+    /// Photos have failed in a row, so it reads its sample again. Its photos wait meanwhile.
+    Paused = 3,
+    /// It has failed its last trial.
+    Broken = 4,
+}
+impl VersionState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VERSION_STATE_UNSPECIFIED",
+            Self::OnTrial => "VERSION_STATE_ON_TRIAL",
+            Self::Ready => "VERSION_STATE_READY",
+            Self::Paused => "VERSION_STATE_PAUSED",
+            Self::Broken => "VERSION_STATE_BROKEN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VERSION_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "VERSION_STATE_ON_TRIAL" => Some(Self::OnTrial),
+            "VERSION_STATE_READY" => Some(Self::Ready),
+            "VERSION_STATE_PAUSED" => Some(Self::Paused),
+            "VERSION_STATE_BROKEN" => Some(Self::Broken),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod recognisers_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Versions of recognisers that live in the cluster. Workers fetch one when a photo needs it. Needs cluster version 16.
+    #[derive(Debug, Clone)]
+    pub struct RecognisersClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RecognisersClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RecognisersClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RecognisersClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RecognisersClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Like `Files.Missing`, for the files of versions.
+        pub async fn missing(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MissingFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MissingFilesReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/Missing",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "Missing"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Like `Files.Put`, for a file of a version.
+        pub async fn put(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::PutFileRequest>,
+        ) -> std::result::Result<tonic::Response<super::PutFileReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/Put",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "Put"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+        /// Records a version whose files are stored, and opens its trial: a job that reads its sample. Safe to repeat. A
+        /// broken version gets a new trial.
+        pub async fn push(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PushRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/Push",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "Push"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The versions that the caller's environment may use. Admins get all.
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VersionsRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionsReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/List",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes a version the one that its name means for new jobs and visits.
+        pub async fn r#use(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UseVersionRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/Use",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "Use"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a version. Refused while its name means it, or a job that has not ended uses it.
+        pub async fn delete(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteVersionRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/Delete",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "Delete"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod recognisers_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RecognisersServer.
+    #[async_trait]
+    pub trait Recognisers: std::marker::Send + std::marker::Sync + 'static {
+        /// Like `Files.Missing`, for the files of versions.
+        async fn missing(
+            &self,
+            request: tonic::Request<super::MissingFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MissingFilesReply>,
+            tonic::Status,
+        >;
+        /// Like `Files.Put`, for a file of a version.
+        async fn put(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::PutFileRequest>>,
+        ) -> std::result::Result<tonic::Response<super::PutFileReply>, tonic::Status>;
+        /// Records a version whose files are stored, and opens its trial: a job that reads its sample. Safe to repeat. A
+        /// broken version gets a new trial.
+        async fn push(
+            &self,
+            request: tonic::Request<super::PushRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionReply>, tonic::Status>;
+        /// The versions that the caller's environment may use. Admins get all.
+        async fn list(
+            &self,
+            request: tonic::Request<super::VersionsRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionsReply>, tonic::Status>;
+        /// Makes a version the one that its name means for new jobs and visits.
+        async fn r#use(
+            &self,
+            request: tonic::Request<super::UseVersionRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionReply>, tonic::Status>;
+        /// Deletes a version. Refused while its name means it, or a job that has not ended uses it.
+        async fn delete(
+            &self,
+            request: tonic::Request<super::DeleteVersionRequest>,
+        ) -> std::result::Result<tonic::Response<super::VersionReply>, tonic::Status>;
+    }
+    /// Versions of recognisers that live in the cluster. Workers fetch one when a photo needs it. Needs cluster version 16.
+    #[derive(Debug)]
+    pub struct RecognisersServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RecognisersServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RecognisersServer<T>
+    where
+        T: Recognisers,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/rebound.v1.Recognisers/Missing" => {
+                    #[allow(non_camel_case_types)]
+                    struct MissingSvc<T: Recognisers>(pub Arc<T>);
+                    impl<
+                        T: Recognisers,
+                    > tonic::server::UnaryService<super::MissingFilesRequest>
+                    for MissingSvc<T> {
+                        type Response = super::MissingFilesReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MissingFilesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::missing(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MissingSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Recognisers/Put" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutSvc<T: Recognisers>(pub Arc<T>);
+                    impl<
+                        T: Recognisers,
+                    > tonic::server::ClientStreamingService<super::PutFileRequest>
+                    for PutSvc<T> {
+                        type Response = super::PutFileReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::PutFileRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::put(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Recognisers/Push" => {
+                    #[allow(non_camel_case_types)]
+                    struct PushSvc<T: Recognisers>(pub Arc<T>);
+                    impl<T: Recognisers> tonic::server::UnaryService<super::PushRequest>
+                    for PushSvc<T> {
+                        type Response = super::VersionReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PushRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::push(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PushSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Recognisers/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Recognisers>(pub Arc<T>);
+                    impl<
+                        T: Recognisers,
+                    > tonic::server::UnaryService<super::VersionsRequest>
+                    for ListSvc<T> {
+                        type Response = super::VersionsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VersionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Recognisers/Use" => {
+                    #[allow(non_camel_case_types)]
+                    struct UseSvc<T: Recognisers>(pub Arc<T>);
+                    impl<
+                        T: Recognisers,
+                    > tonic::server::UnaryService<super::UseVersionRequest>
+                    for UseSvc<T> {
+                        type Response = super::VersionReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UseVersionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::r#use(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Recognisers/Delete" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteSvc<T: Recognisers>(pub Arc<T>);
+                    impl<
+                        T: Recognisers,
+                    > tonic::server::UnaryService<super::DeleteVersionRequest>
+                    for DeleteSvc<T> {
+                        type Response = super::VersionReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteVersionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::delete(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RecognisersServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "rebound.v1.Recognisers";
+    impl<T> tonic::server::NamedService for RecognisersServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

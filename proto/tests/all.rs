@@ -9,8 +9,18 @@ use prost_types::FileDescriptorSet;
 
 /// The environment variable that makes the test write the generated code instead of comparing it.
 const WRITE: &str = "WRITE_PROTO";
-const FILES: [&str; 10] = [
-    "common", "client", "agent", "peer", "fleet", "access", "shelf", "files", "insight", "uploads",
+const FILES: [&str; 11] = [
+    "common",
+    "client",
+    "agent",
+    "peer",
+    "fleet",
+    "access",
+    "shelf",
+    "files",
+    "insight",
+    "uploads",
+    "recognisers",
 ];
 
 /// What the `.proto` files declare. The compiler `protox` is pure Rust, so the machine needs no `protoc`.

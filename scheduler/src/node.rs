@@ -15,7 +15,6 @@ use rebound_core::plan::{PlacementLimits, plan};
 use rebound_core::replica::Replica;
 use rebound_core::replica::{Answer, ClientRequest, Input, Output, RaftRole, WorkerMessage};
 use rebound_core::reply::RequestError;
-use rebound_core::state::State;
 use rebound_core::types::*;
 use rebound_pricer::experience::Experience;
 use rebound_pricer::tracker::RECOGNISERS_MAX;
@@ -30,7 +29,7 @@ use crate::drivers::peers::Peers;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::recording::Recorder;
 use crate::drivers::store::thread::{Job, Lane, Queued};
-use crate::telemetry::{self, Totals};
+use crate::telemetry;
 
 pub mod inbox;
 pub mod link;
@@ -38,6 +37,7 @@ pub mod link;
 mod dispatch;
 mod slow;
 mod standing;
+mod totals;
 mod watchdog;
 
 pub use inbox::{Control, Handle, Inbox, ReceivedSnapshot, Senders, leads, queues};
@@ -45,6 +45,7 @@ use inbox::{QueuedRequest, ReplySender, Waiter};
 use link::Link;
 pub use rebound_service::backend::NodeStatus;
 use slow::{Call, SlowCallLog};
+use totals::totals;
 use watchdog::Watchdog;
 
 /// The node passes inputs to the replica in batches. Once a batch has this many inputs, further messages from servers
@@ -498,11 +499,21 @@ impl Node {
         let mut specs = Vec::from_iter(self.wanted_of.iter().filter_map(|spec| state.specs.get(*spec)));
         specs.sort_by_key(|spec| (spec.resources.memory_mib, spec.resources.milli_cpu));
         let visits = state.active_visits(state.now()).into_iter();
-        let expected = visits.map(|(_, name)| (name, Resources::default()));
+        let expected = visits.map(|(env, name)| {
+            (
+                name,
+                state
+                    .recognisers
+                    .usual_resources(name, state.environment_name(env)),
+            )
+        });
         let before = self.experience.borrow().demand.clone();
         let expected = expected.chain(standing::recognisers(state).into_iter().map(|name| {
             let known = before.iter().find(|(known, _)| known == name);
-            (name, known.map_or_else(Resources::default, |(_, slot)| *slot))
+            (
+                name,
+                known.map_or_else(|| state.recognisers.usual_resources(name, ""), |(_, slot)| *slot),
+            )
         }));
         for (name, resources) in specs
             .iter()
@@ -548,48 +559,4 @@ enum Message {
     Report(WorkerId, Arc<Link>, WorkerMessage),
     Request(Box<QueuedRequest>),
     Snapshot(ReceivedSnapshot),
-}
-
-/// Computes the [`Totals`] of a replica.
-fn totals(replica: &Replica, at: Mono) -> Totals {
-    let state = replica.state();
-    let all = state.environments.iter().map(|(_, one)| one.counts);
-    let (submitted, ended) = all.fold((0, 0), |(submitted, ended), one| {
-        let unended = one.waiting + one.assigned;
-        (submitted + one.submitted, ended + one.submitted - unended)
-    });
-    let oldest = state.jobs.oldest_queued().and_then(|job| state.jobs.get(job));
-    let committed = state.committed();
-    Totals {
-        at: at.0,
-        submitted,
-        ended,
-        oldest: oldest.map_or(0, |(_, job)| state.now().0.saturating_sub(job.opened.0)),
-        machines: committed.instances,
-        burn: committed.burn,
-        cost: cost(state),
-        spent: state.spent(state.now()),
-        vcpu: (vcpu(state, Market::Spot), vcpu(state, Market::OnDemand)),
-        uncapped: replica.uncapped(),
-    }
-}
-
-/// What the running machines cost now, with their volumes and addresses, in millionths of USD an hour.
-fn cost(state: &State) -> u64 {
-    let live = state.machines.live().map(|(_, machine)| machine);
-    let running = live.filter(|one| one.running.is_some() && !one.is_parked());
-    running.fold(0, |sum: u64, one| {
-        let beside = state.terms().of_machine(one.is_private).extras();
-        sum.saturating_add(one.price.0).saturating_add(beside)
-    })
-}
-
-/// Mean hourly price of a vCPU over the running machines of one market, in millionths of USD.
-fn vcpu(state: &State, market: Market) -> u64 {
-    let live = state.machines.live().map(|(_, machine)| machine);
-    let running = live.filter(|one| one.pool.market == market && one.running.is_some() && !one.is_parked());
-    let (price, vcpus) = running.fold((0, 0), |(price, vcpus): (u64, u64), one| {
-        (price.saturating_add(one.price.0), vcpus + u64::from(one.vcpus))
-    });
-    price.checked_div(vcpus).unwrap_or(0)
 }

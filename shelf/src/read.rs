@@ -50,7 +50,7 @@ use crate::visit::{Outcome, Photo, SceneKind, Visit};
 pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<Shelf>>, Vec<Overlap>) {
     let seen = photos.iter().map(|photo| match &photo.outcome {
         Outcome::Seen(seen) => Some(seen),
-        Outcome::Waiting | Outcome::Failed(_) => None,
+        Outcome::Waiting | Outcome::Failed(_) | Outcome::Unusable(_) => None,
     });
     let unlisted = Store {
         store: visit.store.clone(),

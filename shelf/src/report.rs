@@ -99,6 +99,9 @@ pub struct Report {
     pub newer_answers: bool,
     /// The version of the catalogue that was used; 0: there is none.
     pub catalogue: u64,
+    /// The versions that have read the photos, as `NAME@PREFIX`, sorted. Empty if that was not recorded.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub recognisers: Vec<String>,
     /// True if no photo of the visit is waiting for its result and no more photos can arrive. Only then does the report
     /// say what is out of stock, has too few facings or stands in the wrong place. A report with failed photos can
     /// still be complete; it lists them in [`Report::retakes`].
@@ -500,7 +503,7 @@ impl Photos {
             total: photos.len() as u32,
             read: count(|outcome| matches!(outcome, Outcome::Seen(_))),
             waiting: count(|outcome| matches!(outcome, Outcome::Waiting)),
-            failed: count(|outcome| matches!(outcome, Outcome::Failed(_))),
+            failed: count(|outcome| matches!(outcome, Outcome::Failed(_) | Outcome::Unusable(_))),
             repeated: (sent - photos.len()) as u32,
         }
     }
@@ -515,7 +518,7 @@ impl PhotoShelf {
             id: None,
             scene: visit.scenes.get(&photo.job).copied(),
             failure: match &photo.outcome {
-                Outcome::Failed(reason) => Some(reason.clone()),
+                Outcome::Failed(reason) | Outcome::Unusable(reason) => Some(reason.clone()),
                 Outcome::Waiting | Outcome::Seen(_) => None,
             },
             shelf,

@@ -1,5 +1,6 @@
 //! What a recogniser recorded for one photo. Start with [`Recognised::parse`].
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::geometry::{Area, pixel};
@@ -10,7 +11,8 @@ use crate::look::Look;
 /// - `words`: lines of text, from recognisers of kind `shelf-text`;
 /// - `objects`: products, tags, gaps and displays that a detector has found, possibly with words too.
 ///
-/// Fields that are missing were not recorded, for example by an older agent.
+/// Fields that are missing were not recorded, for example by an older agent. `docs/shelf-result.schema.json` publishes
+/// this form.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Recognised {
@@ -92,8 +94,8 @@ impl Object {
     pub const DISPLAY: &str = "display";
 }
 
-/// The size and quality of a photo, as the agent measured them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The size and quality of a photo, as the recogniser measured them. What it has not measured counts as good.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Photo {
     /// Width and height of the upright photo in pixels.
@@ -107,14 +109,95 @@ pub struct Photo {
     pub glare: f64,
 }
 
+impl Default for Photo {
+    fn default() -> Photo {
+        Photo {
+            width: 0,
+            height: 0,
+            sharpness: 1.0,
+            brightness: 0.5,
+            glare: 0.0,
+        }
+    }
+}
+
+/// Why a result is of no use for a report. That is never the fault of the photo.
+#[derive(Debug, thiserror::Error)]
+pub enum ShapeError {
+    #[error("the recogniser's result has a wrong shape: {0}")]
+    Json(#[from] serde_json::Error),
+    #[error("the recogniser's result has neither `objects` nor `words`")]
+    Empty,
+    #[error("the recogniser's result has a box that is not [left, top, right, bottom]: {0:?}")]
+    Inverted([i32; 4]),
+    #[error("the recogniser's result has boxes in fractions of the photo, not in pixels")]
+    Fractions,
+    #[error("the recogniser's result has the {0} {1}, which is not between 0 and 1")]
+    Range(&'static str, f64),
+}
+
 impl Recognised {
-    /// Reads a recorded result. Results of other kinds, such as those of classifiers, have neither words nor objects.
+    /// Reads and checks a recorded result.
     ///
     /// # Errors
     ///
-    /// If the result is not a JSON object with fields of these types.
-    pub fn parse(result: &[u8]) -> Result<Recognised, serde_json::Error> {
-        serde_json::from_slice(result)
+    /// If the result does not have the published form. That of a classifier, for example, has not.
+    pub fn parse(result: &[u8]) -> Result<Recognised, ShapeError> {
+        /// Tells empty lists from missing ones.
+        #[derive(Deserialize)]
+        struct Lists {
+            objects: Option<IgnoredAny>,
+            words: Option<IgnoredAny>,
+        }
+        let seen: Recognised = serde_json::from_slice(result)?;
+        if seen.objects.is_empty() && seen.words.is_empty() {
+            let Lists { objects, words } = serde_json::from_slice(result)?;
+            objects.or(words).ok_or(ShapeError::Empty)?;
+        }
+        seen.check().map(|()| seen)
+    }
+
+    fn check(&self) -> Result<(), ShapeError> {
+        let boxes = || self.objects.iter().map(|object| <[i32; 4]>::from(object.area));
+        if let Some(sides) = boxes().find(|[left, top, right, bottom]| right < left || bottom < top) {
+            return Err(ShapeError::Inverted(sides));
+        }
+        let corners = self
+            .words
+            .iter()
+            .flat_map(|word| word.corners.into_iter().flatten());
+        // They are rounded to whole pixels by now.
+        if boxes()
+            .flatten()
+            .chain(corners)
+            .max()
+            .is_some_and(|greatest| greatest <= 1)
+        {
+            return Err(ShapeError::Fractions);
+        }
+        let confidences = self.objects.iter().map(|object| object.confidence);
+        let confidences = confidences.chain(self.words.iter().map(|word| word.confidence));
+        let scores = self
+            .objects
+            .iter()
+            .flat_map(|object| &object.candidates)
+            .map(|candidate| ("score", candidate.score));
+        let quality = self.photo.iter().flat_map(|photo| {
+            [
+                ("sharpness", photo.sharpness),
+                ("brightness", photo.brightness),
+                ("glare", photo.glare),
+            ]
+        });
+        let mut shares = confidences
+            .map(|confidence| ("confidence", confidence))
+            .chain(scores)
+            .chain(quality);
+        // Rounding may take a share just beyond its range.
+        match shares.find(|(_, share)| !(-0.001..=1.001).contains(share)) {
+            Some((what, share)) => Err(ShapeError::Range(what, share)),
+            None => Ok(()),
+        }
     }
 
     /// The look of the pack with this box, or else that of its group.
@@ -163,11 +246,32 @@ mod tests {
             ),
             ("4711", 640)
         );
+    }
+
+    #[test]
+    fn a_wrong_shape_is_refused_and_named() {
+        let found = |sides: &str, confidence| {
+            format!(r#"{{"objects":[{{"class":"a","confidence":{confidence},"box":{sides}}}]}}"#)
+        };
+        for (result, word) in [
+            (found("[300, 200, 40, 90]", 0.9), "[left, top, right, bottom]"),
+            (found("[0.1, 0.2, 0.6, 0.9]", 0.9), "fractions"),
+            (found("[1, 2, 30, 40]", 97.0), "confidence 97"),
+            (found("[1, 2, 30]", 0.9), "wrong shape"),
+            (r#"{"detections":[]}"#.to_owned(), "neither"),
+            (r#"{"kind":"labels","top":[]}"#.to_owned(), "neither"),
+            ("null".to_owned(), "wrong shape"),
+        ] {
+            let why = Recognised::parse(result.as_bytes()).unwrap_err().to_string();
+            assert!(
+                why.starts_with("the recogniser's result") && why.contains(word),
+                "{result}: {why}"
+            );
+        }
         assert_eq!(
-            Recognised::parse(br#"{"kind":"labels","top":[]}"#).unwrap(),
+            Recognised::parse(br#"{"objects":[]}"#).unwrap(),
             Recognised::default()
         );
-        assert!(Recognised::parse(b"null").is_err());
     }
 
     #[test]

@@ -27,6 +27,8 @@ pub struct Visit {
     /// The visit's photos, in any order. Duplicates count once: photos with the same URI, or with the same content
     /// where that was recorded.
     pub photos: Vec<Photo>,
+    /// The versions that have read its photos, as `NAME@PREFIX`.
+    pub recognisers: Vec<String>,
     /// True if no more photos are expected.
     pub closed: bool,
     /// True if the visit has ended although photos may be lacking. Its report calls nothing missing.
@@ -109,7 +111,7 @@ impl Photo {
     pub(crate) fn seen(&self) -> Option<&Recognised> {
         match &self.outcome {
             Outcome::Seen(seen) => Some(seen),
-            Outcome::Waiting | Outcome::Failed(_) => None,
+            Outcome::Waiting | Outcome::Failed(_) | Outcome::Unusable(_) => None,
         }
     }
 }
@@ -122,6 +124,8 @@ pub enum Outcome {
     /// There will be no usable result. The text says why: for example, the recogniser failed for good, or the job was
     /// cancelled.
     Failed(String),
+    /// The result has a wrong shape, as the text says. Another photo would not help.
+    Unusable(String),
     Seen(Recognised),
 }
 

@@ -19,6 +19,7 @@ use rebound_core::types::{EntryId, Fence, Index, JobId, Time, WorkerId};
 mod access;
 mod clock;
 mod machines;
+mod trials;
 
 use access::Access;
 use clock::Clock;
@@ -112,6 +113,11 @@ pub struct Model {
 
 fn bytes_of(photos: &Photos) -> u64 {
     photos.iter().map(|uri| uri.len() as u64 + PHOTO_BYTES).sum()
+}
+
+fn bytes_of_job(open: &Open) -> u64 {
+    let labels = open.labels.iter().map(|(key, value)| key.len() + value.len());
+    JOB_BYTES + (open.name.len() + open.key.len() + labels.sum::<usize>()) as u64 + bytes_of(&open.photos)
 }
 
 impl Model {
@@ -218,15 +224,17 @@ impl Model {
         let live = |job: &&JobId| !self.is_over(**job);
         let jobs = || self.of(environment).filter(live).count() as u64;
         let max = self.quota(environment).jobs;
-        let labels = open.labels.iter().map(|(key, value)| key.len() + value.len());
-        let words = open.name.len() + open.key.len() + labels.sum::<usize>();
-        let bytes = JOB_BYTES + words as u64 + bytes_of(&open.photos);
+        let bytes = bytes_of_job(open);
         if self.tasks.len() as u64 >= max && jobs() >= max || !self.has_room(environment, photos, bytes) {
             return;
         }
-        self.environments.insert(job, environment.clone());
         self.keys.insert(key, (job, self.clock.now));
-        self.grow(job, photos, bytes);
+        self.add_job(job, environment, open, bytes);
+    }
+
+    fn add_job(&mut self, job: JobId, environment: &str, open: &Open, bytes: u64) {
+        self.environments.insert(job, environment.to_owned());
+        self.grow(job, open.photos.len(), bytes);
         let close_at = Time(self.clock.now.0 + self.settings.open_for);
         self.close_at.insert(job, close_at);
         let hold = self.holds.get(environment).copied().flatten();
@@ -422,11 +430,15 @@ impl Model {
         all || self.cancelled.contains(&job) || !self.tasks.contains_key(&job)
     }
 
-    fn join(&mut self, index: Index, worker: WorkerId, join: &Join) {
+    fn join(&mut self, index: Index, mut worker: WorkerId, join: &Join) {
         let earlier = self.workers.iter().find(|(_, one)| one.name == join.name);
-        match earlier.map(|(id, one)| (*id, one == join)) {
+        // After an upgrade, a process may say more about itself.
+        let is_same = |one: &Join| {
+            one == join || (one.nonce == join.nonce && one.platform.is_none() && join.platform.is_some())
+        };
+        match earlier.map(|(id, one)| (*id, is_same(one))) {
             // The same process joined twice: its first session stays valid.
-            Some((_, true)) => return,
+            Some((id, true)) => worker = id,
             Some((id, false)) => self.lose(index, id),
             None => {}
         }

@@ -113,15 +113,38 @@ def apply(world):
 
 def first_report(world):
     """The manual's very lines after the apply."""
-    tunnel, login, policy, *upload, report = MANUAL[[one.startswith("tofu init") for one in MANUAL].index(True) + 1 :]
+    enter, policy, *upload, report = MANUAL[[one.startswith("tofu init") for one in MANUAL].index(True) + 1 :]
+    if not (ROOT / "agent/recognisers/shelf-large").exists():
+        # The world reaches no model hub. A folder with this name counts first.
+        small = shutil.copytree(ROOT / "agent/recognisers/shelf", world.module.folder / "shelf-large", dirs_exist_ok=True)
+        manifest = small / "manifest.toml"
+        manifest.write_text(re.sub(r'^name *= "shelf"$', 'name = "shelf-large"', manifest.read_text(), flags=re.M))
     with laptop(world) as run:
-        run(tunnel, *[] if (world.folder / ".config/rebound").exists() else [login], policy)
+        run(enter.partition(" & ")[0] + " &" if (world.folder / ".config/rebound").exists() else enter, policy)
         world.rebound(*SMALL)
         run(*upload)
         print(run(report)[-1500:])
     made = world.json("report", "monday")
     assert made["actions"] and "S0001" in made["store"]["name"], made
+    assert made["recognisers"] == [one["recogniser"] for one in world.json("recogniser", "list", "shelf-large")]
     assert "CreateFleet" in [one["action"] for one in world.calls()]
+
+
+def an_own_model_reads_a_prefix(world):
+    folder = world.folder / "mine"
+    shutil.rmtree(folder, ignore_errors=True)
+    world.rebound("recogniser", "new", folder)
+    # The world reaches no index of packages.
+    (folder / "serve.py").write_text("from rebound_client import serve\nserve(lambda photo: [photo.name])\n")
+    prefix = world.module.outputs()["photos"]
+    with laptop(world) as run:
+        run(f"PATH=$PATH:{Path(sys.executable).parent} rebound recogniser push {folder}")
+        run(f"rebound submit {prefix} --recogniser mine --deadline 1h --wait")
+    (version,) = world.json("recogniser", "list", "mine")
+    results = world.json("job", "results", world.json("job", "list", "--limit", 1)[0]["job"])
+    assert len(results) > 1 and version["usd"] > 0
+    for result in results:
+        assert (result["output"], result["version"]) == ([result["uri"].split("/")[-1]], version["digest"][:8])
 
 
 def web_pages(world):
@@ -251,6 +274,7 @@ def destroy_leaves_nothing(world):
 STEPS = [
     apply,
     first_report,
+    an_own_model_reads_a_prefix,
     web_pages,
     cloud_check,
     a_worker_is_taken_back,

@@ -10,6 +10,7 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -249,11 +250,17 @@ class Cluster:
 
     def run(self, *words: object) -> str:
         """Runs `rebound` as the cluster's admin, and returns its stdout. It must succeed."""
-        command = [PROGRAMS / "rebound", "--server", self.addresses(), *self.admin, *words]
-        environ = ENVIRON | {"XDG_CONFIG_HOME": str(self.folder)}
-        done = subprocess.run(list(map(str, command)), capture_output=True, text=True, env=environ, timeout=300)
+        done = self.attempt(*words)
         assert done.returncode == 0, f"rebound {words}: exit code {done.returncode}\n{done.stderr}"
         return done.stdout
+
+    def attempt(self, *words: object, **variables: str) -> subprocess.CompletedProcess[str]:
+        """Like `run`, for a command that may fail, or that needs further environment variables."""
+        command = [PROGRAMS / "rebound", "--server", self.addresses(), *self.admin, *words]
+        # uv lies beside this Python.
+        path = f"{Path(sys.executable).parent}:{ENVIRON['PATH']}"
+        environ = ENVIRON | {"XDG_CONFIG_HOME": str(self.folder), "PATH": path} | variables
+        return subprocess.run(list(map(str, command)), capture_output=True, text=True, env=environ, timeout=300)
 
     def living(self) -> list[Server]:
         return [server for server in self.servers if server.process]

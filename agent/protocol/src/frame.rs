@@ -2,7 +2,8 @@
 //!
 //! A frame is the length of its body in bytes (`u32`, little-endian, at most [`MAX_FRAME_BYTES`]), followed by a JSON
 //! body. The process starts with [`FromChild::Ready`] once its model is loaded, or with [`FromChild::Fatal`] and exit
-//! status 1. It then answers each [`Request`] with one [`Reply`] with the same id, in order.
+//! status 1. It then answers each [`Request`] with one [`Reply`] with the same id. Only a recogniser of kind
+//! `server` takes a request before it has answered the last one.
 //!
 //! [`encode`], [`body_len`] and [`decode`] do no I/O, so that async code can use them. [`read`] and [`write`] are for
 //! blocking code.
@@ -33,8 +34,15 @@ pub const DEFAULT_RESULT_BYTES: usize = 16 * 1024;
 /// Longest message of a [`Failure`], in bytes; longer ones are truncated.
 pub const MAX_MESSAGE_BYTES: usize = 2 * 1024;
 
+/// How much of the end of a program's output is kept for an attempt that has failed, in bytes.
+pub const FAILURE_LOG_BYTES: usize = 8 * 1024;
+
+/// The same for an attempt that has succeeded. Logs are in the cluster's state, and many servers print a line for each
+/// request.
+pub const SUCCESS_LOG_BYTES: usize = 1024;
+
 /// A request to work on one photo or picture.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
     /// Number of the request, chosen by the agent and repeated in the reply.
@@ -48,7 +56,7 @@ pub struct Request {
     /// Largest result that the cluster takes, in bytes of compact JSON. Recognisers that can shorten a result do so.
     #[serde(default = "default_result_bytes")]
     pub max_result_bytes: usize,
-    /// How long a recogniser of kind `command` may run, in milliseconds. 0 selects the limit in its manifest. For other
+    /// How long a recogniser's program may take, in milliseconds. 0 selects the limit in its manifest. For other
     /// kinds of recogniser, the agent enforces the time limit by killing the process.
     #[serde(default)]
     pub timeout_ms: u64,
@@ -58,6 +66,15 @@ pub struct Request {
     /// How many idle slots of the worker this photo may use beside its own.
     #[serde(default)]
     pub spare_slots: usize,
+    /// The photo's job; 0: it has none.
+    #[serde(default)]
+    pub job: u64,
+    /// The photo's index in its job.
+    #[serde(default)]
+    pub task: u64,
+    /// The job's parameters: a JSON object, or empty.
+    #[serde(default)]
+    pub parameters: String,
 }
 
 /// What a [`Request`] asks for.
@@ -112,6 +129,9 @@ pub enum FromChild {
     Fatal {
         /// What is wrong with the recogniser, and how to fix it.
         message: String,
+        /// What its program has printed.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        log: String,
     },
     /// The answer to one request.
     Reply(Reply),
@@ -125,6 +145,39 @@ pub struct Reply {
     /// The result or the error. In JSON: `"ok": value` or `"error": {cause, message}`.
     #[serde(flatten)]
     pub outcome: Outcome,
+    /// What the recogniser's program has printed meanwhile.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub log: String,
+    /// The file with an answer that is large, or no JSON. The outcome is then its [`AnswerFile`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<PathBuf>,
+    /// True if the process can read no further photo.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_last: bool,
+}
+
+impl Reply {
+    /// A reply with nothing but its outcome.
+    pub fn new(id: u64, outcome: Result<serde_json::Value, Failure>) -> Reply {
+        Reply {
+            id,
+            outcome: outcome.map_or_else(Outcome::Error, Outcome::Ok),
+            log: String::new(),
+            file: None,
+            is_last: false,
+        }
+    }
+}
+
+/// The result that stands for an answer in the file store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AnswerFile {
+    /// The file's sha256 in hex. The cluster knows such results by this first member.
+    pub answer_file: String,
+    /// Its length.
+    pub bytes: u64,
+    /// As the recogniser stated it.
+    pub content_type: String,
 }
 
 /// Outcome of recognising one photo.
@@ -158,8 +211,12 @@ pub enum FailureCause {
     Fetch,
     /// The recogniser failed.
     Recogniser,
-    /// The program of a `command` recogniser did not end in time.
+    /// The recogniser's program did not answer in time.
     Timeout,
+    /// The recogniser's server ended while it held the photo.
+    Crashed,
+    /// The process can read no further photo, through no fault of this one. Another process must read it.
+    Released,
     /// The result is larger than [`Request::max_result_bytes`].
     ResultTooLarge,
 }
@@ -272,19 +329,19 @@ mod tests {
             timeout_ms: 3,
             spare_slots: 5,
             action: Action::Describe(PictureKind::Crop),
+            ..Request::default()
         }
     }
 
     #[test]
     fn requests_and_replies_survive_the_pipe() {
         let reply = FromChild::Reply(Reply {
-            id: 7,
-            outcome: Outcome::Ok(serde_json::json!({"top": []})),
+            log: "warming up".into(),
+            file: Some("/answer".into()),
+            is_last: true,
+            ..Reply::new(7, Ok(serde_json::json!({"top": []})))
         });
-        let failed = FromChild::Reply(Reply {
-            id: 8,
-            outcome: Outcome::Error(Failure::input("not an image")),
-        });
+        let failed = FromChild::Reply(Reply::new(8, Err(Failure::input("not an image"))));
         let mut pipe = Vec::new();
         write(&mut pipe, &request()).unwrap();
         write(&mut pipe, &reply).unwrap();
@@ -298,10 +355,7 @@ mod tests {
 
     #[test]
     fn the_wire_form_is_the_documented_one() {
-        let failed = Reply {
-            id: 8,
-            outcome: Outcome::Error(Failure::new(FailureCause::ResultTooLarge, "17 KiB")),
-        };
+        let failed = Reply::new(8, Err(Failure::new(FailureCause::ResultTooLarge, "17 KiB")));
         let body = encode(&FromChild::Reply(failed)).unwrap().split_off(HEADER_BYTES);
         let expected = r#"{"reply":{"id":8,"error":{"cause":"result_too_large","message":"17 KiB"}}}"#;
         assert_eq!(String::from_utf8(body).unwrap(), expected);

@@ -4,9 +4,11 @@
 //! - [`manifest`]: a recogniser's folder and its manifest
 //! - [`frame`]: requests and replies on the process's stdin and stdout
 //! - [`gallery`]: the descriptors of the pictures with which a recogniser compares packs
+//! - [`layer`]: the archives in which a pushed version travels
 //! - [`usage`]: the processor time and memory that a process has used
 
 pub mod frame;
 pub mod gallery;
+pub mod layer;
 pub mod manifest;
 pub mod usage;

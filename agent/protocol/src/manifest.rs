@@ -6,11 +6,15 @@
 
 mod check;
 mod export;
+mod package;
+mod program;
 mod settings;
 
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
@@ -18,6 +22,8 @@ use thiserror::Error;
 
 use check::check;
 pub use export::Export;
+pub use package::{Arch, Layer, Package, Target};
+pub use program::*;
 pub use settings::*;
 
 /// The manifest's file name in a recogniser's folder.
@@ -32,8 +38,8 @@ pub const SELF_TEST_TEXTS: &str = "self-test.txt";
 /// The only format of manifests so far.
 pub const MANIFEST_FORMAT: u32 = 1;
 
-/// Largest manifest accepted, in bytes.
-pub const MAX_MANIFEST_BYTES: u64 = 64 * 1024;
+/// Largest manifest accepted, in bytes. That of a pushed version lists all parts of its layers.
+pub const MAX_MANIFEST_BYTES: u64 = 256 * 1024;
 
 /// Largest file of a recogniser, in bytes. Models are loaded into memory as a whole.
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024 * 1024;
@@ -101,6 +107,8 @@ pub enum Kind {
     Detector,
     /// A program that gets the photo's path as its last argument and prints JSON.
     Command,
+    /// A program that loads once, and gets photos over HTTP.
+    Server,
     /// Does no work; the agent itself answers, without a process.
     Noop,
 }
@@ -127,6 +135,8 @@ pub struct Limits {
     pub max_pixels: u64,
     /// Time limit per photo in milliseconds, unless the job sets one.
     pub photo_timeout_ms: u64,
+    /// Time limit for loading the model in milliseconds; see [`Manifest::load_timeout`].
+    pub load_timeout_ms: Option<u64>,
 }
 
 impl Default for Limits {
@@ -135,28 +145,21 @@ impl Default for Limits {
             max_photo_bytes: 128 * 1024 * 1024,
             max_pixels: MAX_PIXELS,
             photo_timeout_ms: 30_000,
+            load_timeout_ms: None,
         }
     }
 }
 
-/// Resources that one photo needs while the recogniser works on it. These values are for information only: scheduling
-/// uses the resources in the job's spec.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+/// What one process of the recogniser needs; 0: not stated. They hold for each job that states none of its own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct DefaultResources {
-    /// CPU for one photo, in thousandths of a core.
+pub struct Resources {
+    /// CPU, in thousandths of a core.
     pub milli_cpu: u32,
-    /// Memory for one photo, in MiB.
+    /// Memory, in MiB.
     pub memory_mib: u32,
-}
-
-impl Default for DefaultResources {
-    fn default() -> Self {
-        Self {
-            milli_cpu: 1000,
-            memory_mib: 256,
-        }
-    }
+    /// Whole GPUs.
+    pub gpus: u32,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -168,7 +171,7 @@ struct Document {
     #[serde(default)]
     limits: Limits,
     #[serde(default)]
-    resources: DefaultResources,
+    resources: Resources,
     #[serde(default)]
     files: Vec<FileEntry>,
     classifier: Option<ClassifierSettings>,
@@ -177,6 +180,10 @@ struct Document {
     detector: Option<DetectorSettings>,
     reader: Option<ReaderSettings>,
     command: Option<CommandSettings>,
+    server: Option<ServerSettings>,
+    #[serde(default)]
+    secrets: Vec<String>,
+    package: Option<Package>,
 }
 
 /// Settings specific to the kind of recogniser.
@@ -192,6 +199,8 @@ pub enum Settings {
     Detector(ObjectsSettings, Option<(DetectorSettings, ReaderSettings)>),
     /// Settings of a recogniser of [`Kind::Command`].
     Command(CommandSettings),
+    /// Settings of a recogniser of [`Kind::Server`].
+    Server(ServerSettings),
     /// A recogniser of [`Kind::Noop`] has no settings.
     Noop,
 }
@@ -205,12 +214,16 @@ pub struct Manifest {
     pub kind: Kind,
     /// Limits for the photos that the recogniser gets.
     pub limits: Limits,
-    /// Resources that one photo needs while the recogniser works on it.
-    pub resources: DefaultResources,
+    /// What one of its processes needs.
+    pub resources: Resources,
     /// The recogniser's files, without the manifest itself.
     pub files: Vec<FileEntry>,
     /// Settings specific to the kind of recogniser.
     pub settings: Settings,
+    /// The names of the secrets that its program gets.
+    pub secrets: Vec<String>,
+    /// Set if it is a pushed version.
+    pub package: Option<Package>,
     dir: PathBuf,
     digest: [u8; 32],
 }
@@ -218,16 +231,20 @@ pub struct Manifest {
 impl Manifest {
     /// Reads and checks the manifest in `dir`, but not the other files; see [`Self::verify_files`].
     pub fn load(dir: &Path) -> Result<Self, ManifestError> {
+        let bytes = read_bounded(&dir.join(MANIFEST_FILE), "", MAX_MANIFEST_BYTES)?;
+        Self::parse(dir, &bytes)
+    }
+
+    /// The text of the manifest in `dir`, unchecked.
+    pub fn text(dir: &Path) -> Result<String, ManifestError> {
         let file = dir.join(MANIFEST_FILE);
-        let bytes = read_bounded(&file, "", MAX_MANIFEST_BYTES)?;
-        let text = &rebound_text::decode(bytes.clone()).map_err(|error| {
-            ManifestError::new(
-                &file,
-                &format!("line {}", error.line),
-                error.problem,
-                "save it as UTF-8",
-            )
-        })?;
+        decode(&file, &read_bounded(&file, "", MAX_MANIFEST_BYTES)?)
+    }
+
+    /// Like [`Self::load`], for a manifest that is not in `dir` yet.
+    pub fn parse(dir: &Path, bytes: &[u8]) -> Result<Self, ManifestError> {
+        let file = dir.join(MANIFEST_FILE);
+        let text = &decode(&file, bytes)?;
         let document: Document = toml::from_str(text).map_err(|error| {
             let line = error
                 .span()
@@ -243,8 +260,10 @@ impl Manifest {
             resources: document.resources,
             files: document.files,
             settings,
+            secrets: document.secrets,
+            package: document.package,
             dir: dir.into(),
-            digest: Sha256::digest(&bytes).into(),
+            digest: Sha256::digest(bytes).into(),
         })
     }
 
@@ -253,10 +272,57 @@ impl Manifest {
         self.digest
     }
 
-    /// True if the recogniser has models that can run on a GPU. False for kind `command`: its program chooses a GPU
-    /// itself.
-    pub fn has_models(&self) -> bool {
-        self.kind != Kind::Command
+    /// True if the recogniser runs a program of its own, and not models in ONNX Runtime.
+    pub fn has_program(&self) -> bool {
+        matches!(self.kind, Kind::Command | Kind::Server)
+    }
+
+    /// True if the recogniser's program must run in a sandbox.
+    pub fn needs_sandbox(&self) -> bool {
+        self.has_program() && self.package.is_some()
+    }
+
+    /// True if each of its processes gets a network with only a loopback interface. A fixed port needs that too, or the
+    /// first process would take it.
+    pub fn needs_own_network(&self) -> bool {
+        self.needs_sandbox() || self.server().is_some_and(|server| server.port.is_some())
+    }
+
+    /// The settings of a recogniser of kind `server`.
+    pub fn server(&self) -> Option<&ServerSettings> {
+        match &self.settings {
+            Settings::Server(settings) => Some(settings),
+            _ => None,
+        }
+    }
+
+    /// The program and its arguments; empty if the recogniser has none.
+    pub fn program(&self) -> &[PathBuf] {
+        match (&self.settings, &self.package) {
+            (Settings::Command(CommandSettings { program, .. }), _)
+            | (Settings::Server(ServerSettings { program, .. }), _)
+                if !program.is_empty() =>
+            {
+                program
+            }
+            (_, Some(package)) => &package.program,
+            _ => &[],
+        }
+    }
+
+    /// How many photos one of its processes takes at a time.
+    pub fn concurrency(&self) -> u32 {
+        self.server().map_or(1, |server| server.concurrency)
+    }
+
+    /// How long its model may load. By default a server has ten minutes. Other kinds have one minute, or the time of a
+    /// photo if that is longer, because they warm up on one.
+    pub fn load_timeout(&self) -> Duration {
+        let usual = match self.kind {
+            Kind::Server => 600_000,
+            _ => self.limits.photo_timeout_ms.max(60_000),
+        };
+        Duration::from_millis(self.limits.load_timeout_ms.unwrap_or(usual))
     }
 
     /// True if the recogniser compares packs with the pictures of the job's environment, so that it needs a gallery.
@@ -279,9 +345,22 @@ impl Manifest {
         &self.dir
     }
 
-    /// The path of the recogniser's [`SELF_TEST_PHOTO`], if it has one.
+    /// The path of the photo on which the recogniser is tried: the `sample` of a server, or else its
+    /// [`SELF_TEST_PHOTO`] if it has one.
     pub fn self_test_photo(&self) -> Option<PathBuf> {
-        Some(self.dir.join(SELF_TEST_PHOTO)).filter(|path| path.exists())
+        let named = self.server().and_then(|server| server.sample.as_ref());
+        let usual = || Some(self.dir.join(SELF_TEST_PHOTO)).filter(|path| path.exists());
+        named.map(|name| self.dir.join(name)).or_else(usual)
+    }
+
+    /// A value that changes when the manifest or a listed file is written or replaced. It costs no read.
+    pub fn stamp(&self) -> Vec<Option<(u64, u64, i64, i64)>> {
+        let names = self.files.iter().map(|entry| entry.name.as_str());
+        let stamp = |name| {
+            let meta = fs::metadata(self.dir.join(name)).ok()?;
+            Some((meta.ino(), meta.len(), meta.mtime(), meta.mtime_nsec()))
+        };
+        names.chain([MANIFEST_FILE]).map(stamp).collect()
     }
 
     /// Reads every file, and checks that it has the sha256 given in the manifest.
@@ -344,6 +423,13 @@ pub fn discover(dir: &Path) -> Vec<Result<Manifest, ManifestError>> {
     folders.retain(|folder| folder.join(MANIFEST_FILE).exists());
     folders.sort();
     folders.iter().map(|folder| Manifest::load(folder)).collect()
+}
+
+fn decode(file: &Path, bytes: &[u8]) -> Result<String, ManifestError> {
+    rebound_text::decode(bytes.to_vec()).map_err(|error| {
+        let line = format!("line {}", error.line);
+        ManifestError::new(file, &line, error.problem, "save it as UTF-8")
+    })
 }
 
 fn read_bounded(path: &Path, field: &str, max: u64) -> Result<Vec<u8>, ManifestError> {

@@ -1,16 +1,20 @@
 //! The end of an attempt: see [`AttemptReporter`].
 
-use bytes::Bytes;
+use rebound_agent_protocol::frame::AnswerFile;
+use rebound_proto::v1::Cause;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Completion;
+use crate::galleries::Galleries;
 use crate::machine::{Failure, TaskKey};
 use crate::results::ResultCopier;
+use crate::runner::Executed;
 
-/// Reports the end of an attempt to the agent's loop. With `--results`, it first copies a successful result to S3,
-/// unless the attempt is stopped.
+/// Reports the end of an attempt to the agent's loop. Unless the attempt is stopped, it first puts an answer's file into
+/// the file store, and with `--results` copies a successful result to S3.
 pub(super) struct AttemptReporter {
     pub task: TaskKey,
+    pub galleries: Galleries,
     pub results: Option<(ResultCopier, String)>,
     /// Largest result that the cluster accepts, in bytes. A larger one is not copied to S3.
     pub max_result_bytes: usize,
@@ -19,17 +23,39 @@ pub(super) struct AttemptReporter {
 }
 
 impl AttemptReporter {
-    pub async fn finished(self, outcome: Result<Bytes, Failure>) {
-        let outcome = match (&self.results, outcome) {
-            (Some((results, cluster)), Ok(output)) if output.len() <= self.max_result_bytes => {
-                tokio::select! {
-                    kept = results.store(cluster, self.task, &output) => Ok(kept),
-                    // The task was stopped, so its result will be ignored. Cancel the upload to S3.
-                    _ = self.unwanted => Ok(output),
-                }
+    pub async fn finished(self, Executed { outcome, file, notes }: Executed) {
+        let store = async {
+            let output = outcome?;
+            if let Some(file) = &file
+                && let Ok(answer) = serde_json::from_slice::<AnswerFile>(&output)
+            {
+                let stored = self
+                    .galleries
+                    .remote(self.task)
+                    .put(&answer.answer_file, file)
+                    .await;
+                stored.map_err(|why| {
+                    Failure::new(
+                        Cause::Fetch,
+                        format!("its answer cannot be stored: {}", why.message()),
+                    )
+                })?;
             }
-            (_, outcome) => outcome,
+            Ok(match &self.results {
+                Some((results, cluster)) if output.len() <= self.max_result_bytes => {
+                    results.store(cluster, self.task, &output).await
+                }
+                _ => output,
+            })
         };
-        let _ = self.done.send(Completion::Finished(self.task, outcome)).await;
+        let outcome = tokio::select! {
+            biased;
+            stored = store => stored,
+            _ = self.unwanted => Err(Failure::new(Cause::Released, "it was stopped")),
+        };
+        let _ = self
+            .done
+            .send(Completion::Finished(self.task, outcome, notes))
+            .await;
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rebound_alarms::Alarms;
-use rebound_proto::v1::Cause;
+use rebound_proto::v1::{Cause, Spec};
 
 use crate::machine::Failure;
 use crate::spool::SpoolError;
@@ -60,9 +60,12 @@ impl Health {
         self.count("photo fetch", "photos cannot be fetched", outcome.as_ref().err());
     }
 
-    /// Notes how an attempt with this recogniser ended.
-    pub fn finished(&mut self, recogniser: &str, outcome: &Result<Bytes, Failure>) {
-        let name = recogniser.split('@').next().unwrap_or_default();
+    /// Notes how an attempt ended. The cluster itself watches pushed versions.
+    pub fn finished(&mut self, spec: &Spec, outcome: &Result<Bytes, Failure>) {
+        if !spec.version.is_empty() {
+            return;
+        }
+        let name = spec.recogniser.split('@').next().unwrap_or_default();
         self.count(
             name,
             "a recogniser fails on photo after photo",

@@ -153,23 +153,28 @@ async fn compare(runner: &RunnerConfig, float: &Manifest, twin: &Manifest) -> Re
     let photos = Photos::open(Some(&twin.dir().join(PHOTOS)))?;
     let config = RunnerConfig {
         slots: 2,
+        memory_mib: u32::MAX,
         ..runner.clone()
     };
     let (runner, failed) = Runner::probe(config, vec![float.clone(), twin.clone()]).await;
     if let Some((name, why)) = failed.first() {
         return Err(format!("{name}: {why}"));
     }
+    let read = async |manifest: &Manifest, photo: &std::path::Path| {
+        let read = runner.run(&manifest.name, 0, photo, Default::default()).await;
+        read.map_err(|failure| format!("{}: {}", photo.display(), failure.message))
+    };
     let mut check = Check::default();
     for photo in (0..photos.len()).map(|number| photos.get(number)) {
         let begun = Instant::now();
-        let by_float = runner.recognise(&float.name, 0, photo).await?;
+        let by_float = read(float, photo).await?;
         let between = Instant::now();
-        let by_int8 = runner.recognise(&twin.name, 0, photo).await?;
+        let by_int8 = read(twin, photo).await?;
         check.float += between - begun;
         check.int8 += between.elapsed();
         check.add_words(words(&by_float), &words(&by_int8));
     }
-    runner.end();
+    runner.end().await;
     match check.words {
         0 => Err("no words were found on the photos of the check".to_owned()),
         _ => Ok(check),

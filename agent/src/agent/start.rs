@@ -8,17 +8,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rebound_agent_protocol::manifest::{self, Kind, Manifest};
+use rebound_agent_protocol::manifest::{self, Arch, Kind, Manifest};
 use rebound_alarms::Alarms;
 use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
+use rebound_proto::v1;
 use reqwest::Url;
 use thiserror::Error;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::int8;
 use crate::config::Config;
-use crate::data_dir::{self, CROP_FOLDER, GALLERY_FOLDER, LOCK_FILE, PHOTO_FOLDER};
+use crate::data_dir::{
+    self, CROP_FOLDER, GALLERY_FOLDER, LOCK_FILE, PHOTO_FOLDER, SCRATCH_FOLDER, VERSION_FOLDER,
+};
 use crate::fetch::Fetcher;
 use crate::fetch::web::WebError;
 use crate::galleries::Galleries;
@@ -30,6 +33,10 @@ use crate::recognise::tree::kill_marked;
 use crate::results::ResultCopier;
 use crate::runner::{ProbeError, Runner, RunnerConfig};
 use crate::spool::SpoolError;
+use crate::versions::Versions;
+
+/// Children start from the running executable, even if an upgrade has replaced the file on disk.
+const PROGRAM: &str = "/proc/self/exe";
 
 /// AWS region in which buckets are assumed to be if nothing names the machine's region.
 const S3_HOME: &str = "us-east-1";
@@ -187,6 +194,37 @@ pub(super) fn open_galleries(
     opened.map_err(|error| StartError::DataDir { path, error })
 }
 
+/// Prepares the getting of pushed versions.
+pub(super) fn open_versions(config: &Config, runner: &Runner) -> Result<Versions, StartError> {
+    let path = config.data_dir.join(VERSION_FOLDER);
+    Versions::open(path.clone(), runner.clone()).map_err(|error| StartError::DataDir { path, error })
+}
+
+/// What this machine offers to pushed versions.
+pub(super) async fn platform() -> v1::Platform {
+    let mut check = tokio::process::Command::new(PROGRAM);
+    let checked = check.arg0("rebound-agent").arg("check-sandbox").output().await;
+    let why = match checked {
+        Ok(output) if output.status.success() => None,
+        Ok(output) => Some(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        Err(error) => Some(error.to_string()),
+    };
+    if let Some(why) = &why {
+        info!(
+            why,
+            "this worker has no sandbox, so it gets no photos of pushed programs"
+        );
+    }
+    let arch = match Arch::OURS {
+        Arch::X86 => v1::Arch::X8664,
+        Arch::Arm => v1::Arch::Arm64,
+    };
+    v1::Platform {
+        arch: arch.into(),
+        sandbox: why.is_none(),
+    }
+}
+
 /// Loads the recognisers that `--recogniser` names, and fails if one does not load. Without that option, tries all
 /// installed ones. Offers those that load and pass their self-test.
 pub(super) async fn start_recognisers(
@@ -218,9 +256,12 @@ pub(super) async fn start_recognisers(
             }
         }
     }
+    let path = config.data_dir.join(SCRATCH_FOLDER);
+    let scratch = data_dir::empty(&path).and_then(|()| std::path::absolute(&path));
     let runner = RunnerConfig {
-        // Start recogniser processes from the running executable, even if an upgrade has replaced the file on disk.
-        program: PathBuf::from("/proc/self/exe"),
+        program: PathBuf::from(PROGRAM),
+        scratch: scratch.map_err(|error| StartError::DataDir { path, error })?,
+        memory_mib: config.resources.memory_mib,
         slots: config.slots as usize,
         threads: config.threads,
         gpus: config.resources.gpus,

@@ -25,9 +25,10 @@ pub async fn gallery(
             folder.display()
         ));
     }
+    let version = runner.installed(recogniser).map_err(|failure| failure.message)?;
     for (sku, path) in pictures {
         let kind = PictureKind::PackShot;
-        match describe(runner, recogniser, &path, kind).await {
+        match describe(runner, &version, &path, kind).await {
             Ok(descriptor) => {
                 let content = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
                 gallery.entries.push(Entry {

@@ -15,7 +15,7 @@ pub(super) async fn download(
     remote: &Remote,
     uri: &str,
 ) -> Result<Download, Failure> {
-    let mut download = space.file(asked).await?;
+    let mut download = space.file(uri, space.wait(asked).await?)?;
     let loaded = remote.photo(uri, download.path(), space.max_photo_bytes).await;
     download.shrink(loaded.map_err(|status| failure(uri, &status))?);
     Ok(download)

@@ -20,7 +20,7 @@ use rebound_aws::s3::{self, Buckets};
 use rebound_aws::{Proxy, chain};
 use rebound_proto::v1::Cause;
 use reqwest::{Client, NoProxy, RequestBuilder, Response, StatusCode, Url, redirect};
-use tempfile::{NamedTempFile, TempPath};
+use tempfile::TempDir;
 use thiserror::Error;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
@@ -80,7 +80,9 @@ pub fn redacted(uri: &str) -> String {
 /// A downloaded photo. Its file is deleted when this is dropped.
 #[derive(Debug)]
 pub struct Download {
-    path: TempPath,
+    path: PathBuf,
+    /// Each photo has a folder of its own, so that it keeps its name.
+    _folder: TempDir,
     room: OwnedSemaphorePermit,
 }
 
@@ -143,13 +145,35 @@ impl Space {
         room.map_err(|_| Failure::new(Cause::Fetch, "the agent takes no more photos"))
     }
 
-    /// Waits for the requested disk space, and makes an empty file in it.
-    pub(super) async fn file(&self, asked: SpaceRequest) -> Result<Download, Failure> {
-        let room = self.wait(asked).await?;
-        let path = NamedTempFile::with_prefix_in("photo-", &self.folder)
-            .map_err(disk)?
-            .into_temp_path();
-        Ok(Download { path, room })
+    /// A place for the photo with this URI in the disk space `room`.
+    pub(super) fn file(&self, uri: &str, room: OwnedSemaphorePermit) -> Result<Download, Failure> {
+        let folder = TempDir::with_prefix_in("photo-", &self.folder).map_err(disk)?;
+        Ok(Download {
+            path: folder.path().join(file_name(uri)),
+            _folder: folder,
+            room,
+        })
+    }
+}
+
+/// The last segment of a URI's path, as a name that a file can have.
+fn file_name(uri: &str) -> String {
+    /// Longest name of a file, in bytes.
+    const NAME_BYTES: usize = 255;
+    let last = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
+    let name = match s3::parse(uri) {
+        Some((_, key)) => last(s3::key_and_version(key).0),
+        None => percent_decode_str(&last(uri.split(['?', '#']).next().unwrap_or_default()))
+            .decode_utf8_lossy()
+            .into_owned(),
+    };
+    // The end stays, because it has the extension.
+    let name =
+        name[name.ceil_char_boundary(name.len().saturating_sub(NAME_BYTES))..].replace(['/', '\0'], "_");
+    if matches!(&*name, "" | "." | "..") {
+        "photo".to_owned()
+    } else {
+        name
     }
 }
 
@@ -195,7 +219,8 @@ impl Downloader {
             let headers = response.headers();
             s3::ChecksumVerifier::of(|name| headers.get(name)?.to_str().ok())
         });
-        let mut file = NamedTempFile::with_prefix_in("photo-", &self.space.folder).map_err(disk)?;
+        let mut download = self.space.file(uri, room)?;
+        let mut file = std::fs::File::create_new(download.path()).map_err(disk)?;
         let mut bytes = 0;
         while let Some(piece) = response.chunk().await.map_err(|error| broken(uri, error))? {
             bytes += piece.len() as u64;
@@ -214,11 +239,8 @@ impl Downloader {
             let why = "came damaged: its checksum is not the one that S3 has";
             return Err(Failure::new(Cause::Fetch, format!("{} {why}", redacted(uri))).into());
         }
-        shrink(&mut room, bytes);
-        Ok(Download {
-            path: file.into_temp_path(),
-            room,
-        })
+        download.shrink(bytes);
+        Ok(download)
     }
 
     /// Sends the request for a photo. Repeats it in the bucket's region, if S3 names another than it was signed for.
@@ -420,6 +442,13 @@ impl Refused {
 }
 
 /// A client for photos. It still loads from `http://` if the system has no certificates of authorities.
+/// A client for signed addresses in S3.
+pub fn s3_client() -> Result<Client, WebError> {
+    // Ignore the error: it means that a TLS provider is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    client(Proxy::from_env().as_ref())
+}
+
 fn client(proxy: Option<&Proxy>) -> Result<Client, WebError> {
     let builder = || {
         let builder = Client::builder()

@@ -11,7 +11,6 @@ use futures_util::stream::iter;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rebound_agent_protocol::frame::Action;
 use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
-use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1::{self, Cause};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
@@ -20,9 +19,10 @@ use tracing::{info, warn};
 
 use super::Shared;
 use super::cache::{CachedFile, CachedGallery};
+use crate::fetch::Photo;
 use crate::machine::Failure;
 use crate::remote::{Remote, disk};
-use crate::runner::Runner;
+use crate::runner::{Runner, Version};
 
 /// How many pictures are downloaded ahead of those that are being described.
 const PICTURES_AHEAD: usize = 8;
@@ -66,11 +66,18 @@ pub(super) struct PendingUpload {
 /// may not be the reason.
 pub async fn describe(
     runner: &Runner,
-    recogniser: &str,
+    version: &Arc<Version>,
     picture: &Path,
     kind: PictureKind,
 ) -> Result<Vec<u8>, Failure> {
-    let run = || runner.run(recogniser, 0, picture, Action::Describe(kind));
+    let run = || {
+        runner.run_on(
+            version,
+            0,
+            Photo::Here(picture.to_owned()),
+            Action::Describe(kind),
+        )
+    };
     let answer = match run().await {
         Err(failure) if matches!(failure.cause, Cause::Crashed | Cause::Timeout) => run().await,
         answer => answer,
@@ -86,7 +93,7 @@ pub async fn describe(
 pub(super) struct Builder<'a> {
     pub shared: &'a Shared,
     pub remote: &'a Remote,
-    pub manifest: &'a Manifest,
+    pub version: &'a Arc<Version>,
 }
 
 impl Builder<'_> {
@@ -130,7 +137,7 @@ impl Builder<'_> {
             }?;
             let (_turn, to) = (turn.acquire().await, path.to_path_buf());
             runner
-                .run_on(&self.manifest.name, 0, photo, Action::Cut { edges, to })
+                .run_on(self.version, 0, photo, Action::Cut { edges, to })
                 .await
         };
         let (mut digest, mut why) = (String::new(), String::new());
@@ -153,7 +160,7 @@ impl Builder<'_> {
 
     /// Builds the gallery, and uploads it.
     pub async fn build(&self, order: v1::BuildGallery) -> Result<v1::GalleryBuilt, Status> {
-        let (basis, recogniser_digest) = (order.basis.clone(), self.manifest.digest_hex());
+        let (basis, recogniser_digest) = (order.basis.clone(), self.version.manifest.digest_hex());
         let unsent = || self.shared.unsent.lock().unwrap_or_else(PoisonError::into_inner);
         let previous = order.previous.clone();
         let same = unsent().take_if(|one| {
@@ -182,7 +189,7 @@ impl Builder<'_> {
 
     /// Writes the gallery's file. Describes only the pictures that the previous gallery lacks.
     async fn make(&self, order: v1::BuildGallery) -> Result<(v1::Gallery, Arc<CachedFile>), Status> {
-        let (begun, recogniser) = (Instant::now(), &self.manifest.name);
+        let (begun, recogniser) = (Instant::now(), &self.version.manifest.name);
         let (previous, gallery) = self.previous(&order.previous).await?.unzip();
         let entries = gallery.unwrap_or_default().entries.into_iter();
         let mut known: BTreeMap<Key, _> = entries
@@ -272,7 +279,7 @@ impl Builder<'_> {
     async fn picture(&self, key: Key, turns: &Semaphore) -> Result<(Key, Result<Vec<u8>, Problem>), Status> {
         let (path, max_bytes) = (
             self.shared.cache.new_file()?,
-            self.manifest.limits.max_photo_bytes,
+            self.version.manifest.limits.max_photo_bytes,
         );
         if let Err(status) = self.remote.get(&key.0, &path, max_bytes).await {
             let (why, cause) = match status.code() {
@@ -309,7 +316,7 @@ impl Builder<'_> {
     }
 
     async fn descriptor(&self, file: &Path, kind: PictureKind) -> Result<Result<Vec<u8>, Problem>, Status> {
-        match describe(&self.shared.runner, &self.manifest.name, file, kind).await {
+        match describe(&self.shared.runner, self.version, file, kind).await {
             Ok(descriptor) => Ok(Ok(descriptor)),
             Err(Failure {
                 cause: Cause::Released | Cause::Fetch,

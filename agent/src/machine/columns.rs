@@ -4,13 +4,15 @@
 use bytes::{Bytes, BytesMut};
 use rebound_proto::v1;
 
-use super::{Attempt, TaskKey};
+use super::{Attempt, AttemptNotes, TaskKey};
 
 /// Sorts attempts and groups consecutive tasks with the same fence into runs. Either all outputs of a run are
-/// compressed, or none is.
+/// compressed, or none is, and one version has made all.
 pub(crate) fn pack(mut attempts: Vec<&Attempt>) -> Vec<v1::ResultRun> {
     attempts.sort_unstable_by_key(|one| one.task);
-    let consecutive = |a: &&Attempt, b: &&Attempt| a.task.precedes(b.task) && a.compressed == b.compressed;
+    let consecutive = |a: &&Attempt, b: &&Attempt| {
+        a.task.precedes(b.task) && a.compressed == b.compressed && a.notes.version == b.notes.version
+    };
     attempts.chunk_by(consecutive).map(run).collect()
 }
 
@@ -43,6 +45,12 @@ fn run(attempts: &[&Attempt]) -> v1::ResultRun {
     }
     if attempts.iter().any(|one| one.cause != v1::Cause::Unspecified) {
         columns.causes = attempts.iter().map(|one| one.cause.into()).collect();
+    }
+    if attempts.iter().any(|one| !one.notes.log.is_empty()) {
+        columns.logs = attempts.iter().map(|one| one.notes.log.clone()).collect();
+    }
+    if let Some(version) = attempts[0].notes.version {
+        columns.version = Bytes::copy_from_slice(&version);
     }
     // Compressed outputs have a field of their own, so that an earlier build refuses them and never takes them for
     // answers.
@@ -90,6 +98,10 @@ pub(crate) fn unpack(run: v1::ResultRun) -> Option<Vec<Attempt>> {
             compressed,
             started_us,
             ended_us: started_us.saturating_add(run.took_us[at]),
+            notes: AttemptNotes {
+                version: run.version[..].try_into().ok(),
+                log: run.logs.get(at).cloned().unwrap_or_default(),
+            },
         });
     }
     outputs.is_empty().then_some(attempts)
@@ -112,6 +124,10 @@ mod tests {
                 compressed: size > 2,
                 started_us,
                 ended_us: started_us.saturating_add(took),
+                notes: AttemptNotes {
+                    version: (took > 2).then_some([cause as u8; 4]),
+                    log: vec![b'x'; took as usize % 3].into(),
+                },
             }
         })
     }

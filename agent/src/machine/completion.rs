@@ -4,9 +4,9 @@ use bytes::Bytes;
 use rebound_proto::compression::compress;
 use rebound_proto::v1;
 
-use super::limits::MAX_MESSAGE_BYTES;
+use super::limits::{FAILURE_LOG_BYTES, MAX_MESSAGE_BYTES};
 use super::work::TaskState;
-use super::{Action, Attempt, Failure, Machine, Now, Spooled, TaskKey};
+use super::{Action, Attempt, AttemptNotes, Failure, Machine, Now, Spooled, TaskKey};
 
 impl Machine {
     /// Lets later photos pass one whose source has a passing fault.
@@ -35,7 +35,7 @@ impl Machine {
         };
         match outcome {
             Ok(()) => self.work.set(key, fetched),
-            Err(failure) => self.spool_result(now, key, now.wall_us, Err(failure), out),
+            Err(failure) => self.spool_failure(now, key, failure, out),
         }
     }
 
@@ -45,6 +45,7 @@ impl Machine {
         now: Now,
         key: TaskKey,
         outcome: Result<Bytes, Failure>,
+        notes: AttemptNotes,
         out: &mut Vec<Action>,
     ) {
         let Some(held) = self.work.slots.release(key) else {
@@ -53,8 +54,22 @@ impl Machine {
         if !held.stopping {
             self.timings
                 .record_service(held.spec, now.mono_us.saturating_sub(held.started_us));
-            self.spool_result(now, key, held.started_wall_us, outcome, out);
+            self.spool_result(now, key, held.started_wall_us, outcome, notes, out);
         }
+    }
+
+    /// Keeps the wait for a recogniser out of the measured times.
+    pub(super) fn on_loading(&mut self, now: Now, key: TaskKey, waits: bool) {
+        if let Some(attempt) = self.work.slots.attempt_mut(key) {
+            (attempt.loading, attempt.started_us) = (waits, now.mono_us);
+        } else if self.work.state(key) == Some(TaskState::Fetching) {
+            self.timings.start_fetch(key, now.mono_us);
+        }
+    }
+
+    /// Ends a task that has not started.
+    pub(super) fn spool_failure(&mut self, now: Now, key: TaskKey, failure: Failure, out: &mut Vec<Action>) {
+        self.spool_result(now, key, now.wall_us, Err(failure), AttemptNotes::default(), out);
     }
 
     /// Adds the result of a task to the spool, and marks the task as over.
@@ -64,6 +79,7 @@ impl Machine {
         key: TaskKey,
         started_us: u64,
         outcome: Result<Bytes, Failure>,
+        mut notes: AttemptNotes,
         out: &mut Vec<Action>,
     ) {
         let cluster = self
@@ -82,6 +98,12 @@ impl Machine {
             }
             Err(failure) => (failed(failure.cause), truncate_message(failure.message).into()),
         };
+        // Output and log share the room that the spool has kept for the task.
+        let room = self
+            .result_bytes_max
+            .saturating_sub(output.len())
+            .min(FAILURE_LOG_BYTES);
+        notes.log = notes.log.slice(notes.log.len().saturating_sub(room)..);
         let may_compress = self.compresses && cause == v1::Cause::Unspecified;
         let frame = may_compress.then(|| compress(&output)).flatten();
         let attempt = Attempt {
@@ -91,6 +113,7 @@ impl Machine {
             output: frame.unwrap_or(output),
             started_us,
             ended_us: now.wall_us.max(started_us),
+            notes,
         };
         let spooled = Spooled { cluster, attempt };
         self.work.set(key, TaskState::Over);

@@ -167,7 +167,7 @@ impl Machine {
                 out.push(Action::Forget { task: key });
             }
             let failure = Failure::new(v1::Cause::Released, message.clone());
-            self.spool_result(now, key, now.wall_us, Err(failure), out);
+            self.spool_failure(now, key, failure, out);
         }
     }
 

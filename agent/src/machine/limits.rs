@@ -1,6 +1,7 @@
 //! All limits of the agent's state machine.
 
-pub use rebound_agent_protocol::frame::{DEFAULT_RESULT_BYTES, MAX_RESULT_BYTES};
+pub use rebound_agent_protocol::frame::{DEFAULT_RESULT_BYTES, FAILURE_LOG_BYTES, MAX_RESULT_BYTES};
+pub use rebound_agent_protocol::manifest::MAX_CONCURRENCY;
 
 pub use rebound_proto::agent::NOTICE_MARGIN_US;
 

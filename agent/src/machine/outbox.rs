@@ -59,7 +59,7 @@ struct Removed {
 }
 
 fn size_of(attempt: &Attempt) -> usize {
-    attempt.output.len() + RESULT_OVERHEAD_BYTES
+    attempt.output.len() + attempt.notes.log.len() + RESULT_OVERHEAD_BYTES
 }
 
 impl Outbox {

@@ -71,6 +71,7 @@ impl Timings {
             spec,
             service_us: self.service_us(spec),
             running_us: now.get(&spec).map_or(0, |age| (*age).min(MAX_PACE_US)),
+            parallel: 0,
         };
         specs.into_iter().map(pace).take(MAX_PACES).collect()
     }

@@ -312,7 +312,11 @@ impl World {
                 } else {
                     Err(failure)
                 };
-                self.give(Input::Finished { task, outcome });
+                self.give(Input::Finished {
+                    task,
+                    outcome,
+                    notes: Default::default(),
+                });
             }
             Step::Leave => self.give(Input::Leave {
                 why: "test".to_string(),

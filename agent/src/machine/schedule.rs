@@ -2,7 +2,7 @@
 
 use rebound_proto::v1;
 
-use super::limits::{MAX_PREFETCH_PER_SLOT, PREFETCH_PER_SLOT};
+use super::limits::{MAX_CONCURRENCY, MAX_PREFETCH_PER_SLOT, PREFETCH_PER_SLOT};
 use super::slots::RunningAttempt;
 use super::work::TaskState;
 use super::{Action, Failure, Machine, Now};
@@ -43,7 +43,7 @@ impl Machine {
         };
         for run in from..self.work.runs.len() {
             loop {
-                if !self.work.slots.has_free() {
+                if !self.work.slots.has_room() {
                     return;
                 }
                 match self.start_next_of(run, now, out) {
@@ -81,21 +81,23 @@ impl Machine {
         if !can || cut_off || self.work.slots.is_running(task) {
             return Next::Blocked;
         }
-        let resources = known.spec.resources.unwrap_or_default();
-        if !self.work.slots.fits(&resources, &self.config.resources) {
-            return Next::NoResources;
-        }
         let (spec, uri, alone) = (known.spec.clone(), run.uri(at), run.alone);
         let attempt = RunningAttempt {
             task,
-            resources,
+            resources: spec.resources.unwrap_or_default(),
             spec: run.spec,
             started_wall_us: now.wall_us,
             started_us: now.mono_us,
             stopping: false,
+            loading: false,
+            concurrency: if alone {
+                1
+            } else {
+                spec.concurrency.max(1) as usize
+            },
         };
-        let Some(slot) = self.work.slots.occupy(attempt) else {
-            return Next::Blocked;
+        let Some(slot) = self.work.slots.occupy(attempt, &self.config.resources) else {
+            return Next::NoResources;
         };
         self.work.set_at(index, at, TaskState::Running);
         out.push(Action::Start {
@@ -126,7 +128,7 @@ impl Machine {
                 let at = self.work.runs[run].fetched;
                 let task = self.work.runs[run].key(at);
                 if let Some(failure) = &failure {
-                    self.spool_result(now, task, now.wall_us, Err(failure.clone()), out);
+                    self.spool_failure(now, task, failure.clone(), out);
                     continue;
                 }
                 let uri = self.work.runs[run].uri(at);
@@ -156,11 +158,39 @@ impl Machine {
         let longer = self.timings.fetch_us().saturating_sub(1);
         let times = longer.checked_div(self.timings.service_us(spec)).unwrap_or(0);
         let times = usize::try_from(times).unwrap_or(usize::MAX);
-        PREFETCH_PER_SLOT.saturating_add(times).min(MAX_PREFETCH_PER_SLOT)
+        let concurrency = self
+            .work
+            .specs
+            .get(&spec)
+            .map_or(1, |known| known.spec.concurrency.max(1));
+        let ahead = PREFETCH_PER_SLOT
+            .saturating_add(times)
+            .saturating_mul(concurrency as usize);
+        ahead.min(MAX_PREFETCH_PER_SLOT)
+    }
+
+    /// Fills in what the manifest of an installed recogniser says, as far as the spec leaves it open.
+    pub(super) fn complete(&self, spec: &mut v1::Spec) {
+        let name = spec.recogniser.split('@').next();
+        let mut installed = self.config.recognisers.iter().filter(|_| spec.version.is_empty());
+        if let Some(installed) = installed.find(|installed| Some(&*installed.name) == name) {
+            spec.concurrency = installed.concurrency;
+            if let Some(stated) = installed.resources {
+                let own = spec.resources.get_or_insert_default();
+                let or = |own: u32, stated: u32| if own == 0 { stated } else { own };
+                own.milli_cpu = or(own.milli_cpu, stated.milli_cpu);
+                own.memory_mib = or(own.memory_mib, stated.memory_mib);
+                own.gpus = or(own.gpus, stated.gpus);
+            }
+        }
+        spec.concurrency = spec.concurrency.min(MAX_CONCURRENCY);
     }
 
     fn cannot_run(&self, spec: u64) -> Option<Failure> {
         let spec = &self.work.specs.get(&spec)?.spec;
+        if !spec.version.is_empty() {
+            return None;
+        }
         let (name, pin) = spec.recogniser.split_once('@').unwrap_or((&spec.recogniser, ""));
         let message = match self.config.recognisers.iter().find(|here| here.name == name) {
             Some(here) if is_pinned_by(&here.digest, pin) => return None,
@@ -179,7 +209,7 @@ enum Next {
     Started,
     /// The run's next photo may not start yet, or the run has no more photos.
     Blocked,
-    /// The machine lacks free resources for the run's next photo.
+    /// The machine lacks a free slot or free resources for the run's next photo.
     NoResources,
 }
 

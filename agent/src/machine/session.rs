@@ -128,6 +128,7 @@ impl Machine {
             version: self.config.version.clone(),
             up_us: self.config.up_us,
             identity: self.config.identity.clone(),
+            platform: self.config.platform,
         })));
     }
 
@@ -210,7 +211,7 @@ impl Machine {
         self.leave_again(now);
     }
 
-    fn on_desired(&mut self, now: Now, desired: v1::Desired, out: &mut Vec<Action>) {
+    fn on_desired(&mut self, now: Now, mut desired: v1::Desired, out: &mut Vec<Action>) {
         if self
             .session
             .as_ref()
@@ -223,6 +224,7 @@ impl Machine {
             self.counts.desired_refused += 1;
             return;
         }
+        desired.specs.iter_mut().for_each(|spec| self.complete(spec));
         let (outbox, drain) = (&self.outbox, desired.drain);
         let told = out.len();
         let taken = self.work.adopt(desired, |key| outbox.contains(key), out);
@@ -354,7 +356,13 @@ impl Machine {
         self.next_heartbeat_us = now.mono_us.saturating_add(self.heartbeat_us);
         self.reported_full = full;
         let (fetch_us, answer_us) = (self.timings.fetch_us(), self.outbox.ack_latency_us());
-        let paces = self.timings.for_heartbeat(&self.in_slots(now));
+        let mut paces = self.timings.for_heartbeat(&self.in_slots(now));
+        for pace in &mut paces {
+            let spec = self.work.specs.get(&pace.spec);
+            pace.parallel = spec.map_or(0, |known| {
+                self.work.slots.parallel(&known.spec, &self.config.resources)
+            });
+        }
         let work = &self.work;
         let cursors = work.runs.iter().map(|run| (run, run.cursor()));
         let started = cursors
@@ -384,11 +392,15 @@ impl Machine {
     }
 
     /// For each spec with photos in slots: how long the oldest of them has been there, in µs. Stopped attempts do not
-    /// count.
+    /// count, and neither does the time in which a model loads.
     fn in_slots(&self, now: Now) -> BTreeMap<u64, u64> {
         let mut oldest = BTreeMap::new();
         for held in self.work.slots.attempts().filter(|held| !held.stopping) {
-            let age = now.mono_us.saturating_sub(held.started_us);
+            let age = if held.loading {
+                0
+            } else {
+                now.mono_us.saturating_sub(held.started_us)
+            };
             let of_spec: &mut u64 = oldest.entry(held.spec).or_default();
             *of_spec = (*of_spec).max(age);
         }

@@ -21,6 +21,8 @@ pub(super) fn config(slots: u32) -> Config {
     let recogniser = |name: &str, digest| v1::RecogniserRef {
         name: name.to_string(),
         digest,
+        concurrency: 0,
+        resources: None,
     };
     let digest = Bytes::from_static(&[0xab, 0x12, 0x34, 0x56]);
     Config {
@@ -40,6 +42,7 @@ pub(super) fn config(slots: u32) -> Config {
         notice_margin_us: NOTICE_MARGIN_US,
         up_us: 0,
         identity: None,
+        platform: None,
     }
 }
 
@@ -58,6 +61,7 @@ pub(super) fn spec(id: u64, recogniser: &str, milli_cpu: u32) -> v1::Spec {
         recogniser: recogniser.to_string(),
         resources,
         photo_timeout_us: SECOND,
+        ..Default::default()
     }
 }
 
@@ -151,6 +155,7 @@ pub(super) fn spooled(cluster: &str, task: TaskKey) -> Spooled {
             compressed: false,
             started_us: 0,
             ended_us: 0,
+            notes: Default::default(),
         },
     }
 }
@@ -260,6 +265,7 @@ impl Agent {
         self.input(Input::Finished {
             task,
             outcome: Ok(Bytes::from_static(b"{}")),
+            notes: Default::default(),
         })
     }
 

@@ -390,7 +390,7 @@ impl Work {
 fn cached_spec(spec: v1::Spec) -> CachedSpec {
     let name = spec.recogniser.split('@').next();
     CachedSpec {
-        is_noop: name == Some(NOOP),
+        is_noop: name == Some(NOOP) && spec.version.is_empty(),
         spec: Arc::new(spec),
     }
 }

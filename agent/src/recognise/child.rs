@@ -3,9 +3,9 @@
 //! It ends when its stdin is closed, and when its parent dies. For Linux, the parent is the *thread* that started it,
 //! so start it from a thread that lives as long as the agent.
 //!
-//! A recogniser of kind `command` runs a program, and this process must end the program before it ends itself.
-//! Therefore, while the program runs, the kernel does not kill this process when the parent dies. Instead, this process
-//! notices that its stdin is closed, and ends the program and then itself.
+//! A recogniser of kind `command` or `server` runs a program, and this process must end the program before it ends
+//! itself. Therefore, while the program runs, the kernel does not kill this process when the parent dies. Instead, this
+//! process notices that its stdin is closed, and ends the program and then itself.
 
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -19,19 +19,19 @@ use rebound_agent_protocol::frame::{
     self, Action, Failure, FailureCause, FrameError, FromChild, MAX_RESULT_BYTES, Outcome, Reply, Request,
 };
 use rebound_agent_protocol::gallery::{GalleryFile, MAX_DESCRIPTOR_BYTES, PictureKind};
-use rebound_agent_protocol::manifest::{
-    CommandSettings, DetectorSettings, Manifest, ReaderSettings, Settings,
-};
+use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, Settings};
 use rebound_jpeg::Upright;
 
 use super::Recogniser;
 use super::classifier::Classifier;
+use super::command::Command;
 use super::detector::Detector;
 use super::photo::{self, PhotoLimits};
+use super::server::{self, Fatal};
 use super::session;
 use super::shelf::Shelf;
 use super::shelf_text::ShelfText;
-use super::{command, crop, tree};
+use super::{crop, tree};
 
 /// Maximum number of threads that a recogniser may use for one photo.
 pub const MAX_THREADS: usize = 256;
@@ -43,8 +43,10 @@ pub struct ChildArgs {
     pub recogniser: PathBuf,
     /// Threads that the recogniser uses for one photo, 1 to [`MAX_THREADS`].
     pub threads: usize,
-    /// Number of the GPU that runs the recogniser's models, as CUDA counts them; none: the processor runs them.
-    pub gpu: Option<i32>,
+    /// The GPUs that the recogniser may use, as CUDA counts them. ONNX models run on the first.
+    pub gpus: Vec<i32>,
+    /// The folder in which the process makes its temporary folder.
+    pub scratch: PathBuf,
 }
 
 /// Runs the recogniser process until it ends. Its stdout carries only messages to the agent (see [`frame`]).
@@ -62,120 +64,115 @@ pub fn child_main(args: &ChildArgs) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let begun = Instant::now();
-    let said = match LoadedRecogniser::load(args) {
-        Ok((manifest, mut worker)) => {
-            let load_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-            let ready = FromChild::Ready {
-                digest: manifest.digest_hex(),
-                name: manifest.name,
-                load_ms,
-            };
-            frame::write(&mut output, &ready).and_then(|()| serve(&mut worker, &mut output))
-        }
-        Err(message) => {
-            eprintln!("rebound-agent recognise: {message}");
-            let failure = Failure::recogniser(message);
-            // Ignore errors: an agent that has stopped reading still sees the exit status.
-            let _ = frame::write(
-                &mut output,
-                &FromChild::Fatal {
-                    message: failure.message,
-                },
-            );
-            return ExitCode::FAILURE;
-        }
+    let Err(Fatal { message, log }) = run(args, &mut output) else {
+        return ExitCode::SUCCESS;
     };
-    match said {
-        Ok(()) => ExitCode::SUCCESS,
-        // The agent is gone, so nobody can receive an error.
-        Err(FrameError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("rebound-agent recognise: {error}");
-            ExitCode::FAILURE
-        }
+    eprintln!("rebound-agent recognise: {message}");
+    let message = Failure::recogniser(message).message;
+    // Ignore errors: an agent that has stopped reading still sees the exit status.
+    let _ = frame::write(&mut output, &FromChild::Fatal { message, log });
+    ExitCode::FAILURE
+}
+
+fn run(args: &ChildArgs, output: &mut File) -> Result<(), Fatal> {
+    if !(1..=MAX_THREADS).contains(&args.threads) {
+        return Err(format!("--threads {}: give 1 to {MAX_THREADS}", args.threads).into());
     }
+    let begun = Instant::now();
+    let manifest = Manifest::load(&args.recogniser).map_err(|error| error.to_string())?;
+    if let Some(settings) = manifest.server() {
+        outlive_parent();
+        return server::run(&manifest, settings, args, output);
+    }
+    let mut recogniser = LoadedRecogniser::load(&manifest, args)?;
+    match frame::write(output, &ready(&manifest, begun)).and_then(|()| serve(&mut recogniser, output)) {
+        // The agent is gone, so nobody can receive an error.
+        Err(FrameError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        served => served.map_err(|error| error.to_string().into()),
+    }
+}
+
+/// The first message of a recogniser whose load has begun at `begun`.
+pub(super) fn ready(manifest: &Manifest, begun: Instant) -> FromChild {
+    FromChild::Ready {
+        name: manifest.name.clone(),
+        load_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
+        digest: manifest.digest_hex(),
+    }
+}
+
+/// How long a program may take for the request's photo.
+pub(super) fn time_limit(request: &Request, manifest: &Manifest) -> Duration {
+    Duration::from_millis(match request.timeout_ms {
+        0 => manifest.limits.photo_timeout_ms,
+        asked => asked,
+    })
+}
+
+/// The job's parameters as a JSON object in one line of ASCII, which fits into a header.
+pub(super) fn parameters(request: &Request) -> String {
+    let object = serde_json::from_str(&request.parameters).unwrap_or_else(|_| serde_json::json!({}));
+    let escaped = |unit: u16| match u8::try_from(unit) {
+        Ok(byte @ ..0x7f) => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    object.to_string().encode_utf16().map(escaped).collect()
 }
 
 fn serve(recogniser: &mut LoadedRecogniser, output: &mut File) -> Result<(), FrameError> {
     let mut input = BufReader::new(io::stdin().lock());
     while let Some(request) = frame::read::<Request>(&mut input)? {
-        let outcome = match recogniser.answer(&request) {
-            Ok(value) => Outcome::Ok(value),
-            Err(failure) => Outcome::Error(failure),
-        };
-        frame::write(
-            output,
-            &FromChild::Reply(Reply {
-                id: request.id,
-                outcome,
-            }),
-        )?;
+        frame::write(output, &FromChild::Reply(recogniser.answer(&request)))?;
     }
     Ok(())
 }
 
-/// The loaded recogniser, which answers requests.
+/// A loaded recogniser that takes one photo at a time.
 enum LoadedRecogniser {
     OnPixels(PixelRecogniser),
-    Program {
-        settings: CommandSettings,
-        dir: PathBuf,
-        timeout: Duration,
-    },
+    Command(Box<Command>),
 }
 
 impl LoadedRecogniser {
-    fn load(args: &ChildArgs) -> Result<(Manifest, Self), String> {
-        if !(1..=MAX_THREADS).contains(&args.threads) {
-            return Err(format!("--threads {}: give 1 to {MAX_THREADS}", args.threads));
-        }
-        let manifest = Manifest::load(&args.recogniser).map_err(|error| error.to_string())?;
+    fn load(manifest: &Manifest, args: &ChildArgs) -> Result<Self, String> {
+        let gpu = args.gpus.first().copied();
         let mut worker = match &manifest.settings {
-            Settings::Noop => return Err("a recogniser of kind noop needs no process".into()),
-            Settings::Command(settings) => {
-                manifest.verify_files().map_err(|error| error.to_string())?;
-                tree::adopt_orphans()
-                    .map_err(|error| format!("its programs' processes cannot be adopted: {error}"))?;
-                let timeout = Duration::from_millis(manifest.limits.photo_timeout_ms);
-                Self::Program {
-                    settings: settings.clone(),
-                    dir: args.recogniser.clone(),
-                    timeout,
-                }
+            Settings::Noop | Settings::Server(_) => {
+                return Err("a recogniser of this kind needs no process".into());
             }
+            Settings::Command(settings) => Self::Command(Box::new(Command::load(manifest, settings, args)?)),
             Settings::Classifier(settings) => {
-                let environment = session::environment_on(args.gpu)?;
-                let loaded = Classifier::load(&manifest, settings, &environment, args.threads)?;
+                let environment = session::environment_on(gpu)?;
+                let loaded = Classifier::load(manifest, settings, &environment, args.threads)?;
                 Self::on_pixels(loaded)
             }
             Settings::Shelf(settings, words) => {
-                let environment = session::environment_on(args.gpu)?;
-                let loaded = Shelf::load(&manifest, settings, words, &environment, args.threads)?;
+                let environment = session::environment_on(gpu)?;
+                let loaded = Shelf::load(manifest, settings, words, &environment, args.threads)?;
                 Self::on_pixels(loaded)
             }
             Settings::ShelfText(detector, reader) => {
-                let environment = session::environment_on(args.gpu)?;
-                let loaded = ShelfText::load(&manifest, detector, reader, &environment, args.threads)?;
+                let environment = session::environment_on(gpu)?;
+                let loaded = ShelfText::load(manifest, detector, reader, &environment, args.threads)?;
                 Self::on_pixels(loaded)
             }
             Settings::Detector(settings, words) => {
-                let environment = session::environment_on(args.gpu)?;
+                let environment = session::environment_on(gpu)?;
                 let load = |(detector, reader): &(DetectorSettings, ReaderSettings)| {
-                    ShelfText::load(&manifest, detector, reader, &environment, args.threads)
+                    ShelfText::load(manifest, detector, reader, &environment, args.threads)
                 };
                 let reader = words.as_ref().map(load).transpose()?;
-                let loaded = Detector::load(&manifest, settings, reader, &environment, args.threads)?;
+                let loaded = Detector::load(manifest, settings, reader, &environment, args.threads)?;
                 Self::on_pixels(loaded)
             }
         };
         // The self-test shows a broken model too, and only a GPU's setup could make a photo miss its time limit.
         if let Self::OnPixels(loaded) = &mut worker
-            && (args.gpu.is_some() || manifest.self_test_photo().is_none())
+            && (gpu.is_some() || manifest.self_test_photo().is_none())
         {
             warm_up(&mut *loaded.recogniser)?;
         }
-        Ok((manifest, worker))
+        Ok(worker)
     }
 
     fn on_pixels(recogniser: impl Recogniser + 'static) -> Self {
@@ -185,50 +182,32 @@ impl LoadedRecogniser {
         })
     }
 
-    fn answer(&mut self, request: &Request) -> Result<serde_json::Value, Failure> {
-        let limits = PhotoLimits {
-            max_bytes: request.max_photo_bytes,
-            max_pixels: request.max_pixels,
-        };
+    fn answer(&mut self, request: &Request) -> Reply {
         let max_bytes = request.max_result_bytes.min(MAX_RESULT_BYTES);
-        let value = match self {
-            Self::OnPixels(loaded) if request.action == Action::Describe(PictureKind::Name) => {
-                let name = std::fs::read_to_string(&request.path);
-                let name = name.map_err(|why| {
-                    Failure::new(FailureCause::Fetch, format!("the name cannot be read: {why}"))
-                })?;
-                hex::encode(loaded.recogniser.describe_name(&name)?).into()
+        let mut reply = match self {
+            Self::OnPixels(loaded) => Reply::new(request.id, loaded.read(request, max_bytes)),
+            Self::Command(_) if request.action != Action::Recognise => {
+                let failure = Failure::recogniser("a recogniser of kind command uses no pictures");
+                Reply::new(request.id, Err(failure))
             }
-            Self::OnPixels(loaded) => {
-                loaded.recogniser.use_spare_slots(request.spare_slots);
-                loaded.answer(&request.action, &photo::open(&request.path, limits)?, max_bytes)?
-            }
-            Self::Program { .. } if request.action != Action::Recognise => {
-                return Err(Failure::recogniser(
-                    "a recogniser of kind command uses no pictures",
-                ));
-            }
-            Self::Program {
-                settings,
-                dir,
-                timeout,
-            } => {
-                photo::check_file(&request.path, limits.max_bytes)?;
-                let asked = Duration::from_millis(request.timeout_ms);
-                let timeout = if asked.is_zero() { *timeout } else { asked };
+            Self::Command(command) => {
                 outlive_parent();
-                let answer = command::run(settings, dir, &request.path, timeout, io::stdin().as_raw_fd());
+                let reply = command.answer(request, io::stdin().as_raw_fd());
                 tree::kill_children();
-                end_with_parent().map_err(Failure::recogniser)?;
-                answer?
+                end_with_parent().map_or_else(
+                    |why| Reply::new(request.id, Err(Failure::recogniser(why))),
+                    |()| reply,
+                )
             }
         };
-        let len = serde_json::to_vec(&value).map_or(usize::MAX, |bytes| bytes.len());
-        if len > max_bytes {
+        if let Outcome::Ok(value) = &reply.outcome
+            && let len = serde_json::to_vec(value).map_or(usize::MAX, |bytes| bytes.len())
+            && len > max_bytes
+        {
             let message = format!("the result has {len} bytes; at most {max_bytes} are allowed");
-            return Err(Failure::new(FailureCause::ResultTooLarge, message));
+            reply.outcome = Outcome::Error(Failure::new(FailureCause::ResultTooLarge, message));
         }
-        Ok(value)
+        reply
     }
 }
 
@@ -239,6 +218,20 @@ struct PixelRecogniser {
 }
 
 impl PixelRecogniser {
+    fn read(&mut self, request: &Request, max_bytes: usize) -> Result<serde_json::Value, Failure> {
+        if request.action == Action::Describe(PictureKind::Name) {
+            let name = std::fs::read_to_string(&request.path);
+            let name = name.map_err(|why| Failure::fetch(format!("the name cannot be read: {why}")))?;
+            return Ok(hex::encode(self.recogniser.describe_name(&name)?).into());
+        }
+        let limits = PhotoLimits {
+            max_bytes: request.max_photo_bytes,
+            max_pixels: request.max_pixels,
+        };
+        self.recogniser.use_spare_slots(request.spare_slots);
+        self.answer(&request.action, &photo::open(&request.path, limits)?, max_bytes)
+    }
+
     fn answer(
         &mut self,
         action: &Action,

@@ -5,7 +5,7 @@ use ort::environment::Environment;
 use ort::session::Session;
 use ort::value::TensorRef;
 use rebound_agent_protocol::frame::Failure;
-use rebound_agent_protocol::manifest::{Channels, ClassifierSettings, Layout, Manifest};
+use rebound_agent_protocol::manifest::{Channels, ClassifierSettings, CropOffset, Layout, Manifest};
 use serde_json::{Value, json};
 
 use super::Recogniser;
@@ -84,12 +84,46 @@ impl Recogniser for Classifier {
                 "the model gave {gave} probabilities for {labels} labels"
             )));
         }
-        Ok(result(probabilities, &self.labels, self.settings.top))
+        let probabilities = as_probabilities(probabilities, self.settings.softmax)?;
+        Ok(result(&probabilities, &self.labels, self.settings.top))
+    }
+}
+
+/// Refuses numbers that cannot be probabilities. Their sum may be anything, because a photo may have several labels.
+fn as_probabilities(output: &[f32], softmax: bool) -> Result<Vec<f32>, Failure> {
+    /// Models that compute with few bits may miss the range by this much.
+    const ROUNDING: f32 = 1e-3;
+    let mut values = output.to_vec();
+    if softmax {
+        let greatest = values.iter().copied().fold(f32::MIN, f32::max);
+        values
+            .iter_mut()
+            .for_each(|value| *value = (*value - greatest).exp());
+        let sum: f32 = values.iter().sum();
+        values.iter_mut().for_each(|value| *value /= sum);
+    }
+    match values
+        .iter()
+        .find(|value| !(-ROUNDING..=1.0 + ROUNDING).contains(*value))
+    {
+        Some(value) => Err(Failure::recogniser(format!(
+            "the model gave {value}, which is no probability; if it gives logits, set `softmax = true` in [classifier]"
+        ))),
+        None => Ok(values),
+    }
+}
+
+/// Where a centred crop begins, if it leaves out this many pixels.
+fn offset(left_out: u32, rounding: CropOffset) -> u32 {
+    let down = left_out / 2;
+    match rounding {
+        CropOffset::Down => down,
+        CropOffset::Torchvision => down + (left_out % 2) * (down % 2),
     }
 }
 
 /// Resizes the photo so that its shorter side has the configured length, then crops the centre. The length of the
-/// longer side and the offset of the crop are rounded down to whole pixels.
+/// longer side is rounded down to whole pixels.
 fn centre_cut(photo: &RgbImage, settings: &ClassifierSettings) -> RgbImage {
     let (old_width, old_height) = photo.dimensions();
     let side = settings.shorter_side;
@@ -103,8 +137,8 @@ fn centre_cut(photo: &RgbImage, settings: &ClassifierSettings) -> RgbImage {
         (longer(old_width, old_height), side)
     };
     let part = Part {
-        x: (size.0 - settings.width) / 2,
-        y: (size.1 - settings.height) / 2,
+        x: offset(size.0 - settings.width, settings.crop_offset),
+        y: offset(size.1 - settings.height, settings.crop_offset),
         width: settings.width,
         height: settings.height,
     };
@@ -164,6 +198,24 @@ mod tests {
     use super::*;
     use rebound_agent_protocol::manifest::Resize;
 
+    #[test]
+    fn logits_are_refused_unless_the_manifest_asks_for_a_softmax() {
+        let logits = [1_000.0 + 3f32.ln(), 1_000.0, -0.2];
+        let refused = as_probabilities(&logits, false).unwrap_err();
+        assert!(refused.message.contains("softmax = true"), "{refused}");
+        let rounded = as_probabilities(&logits, true).unwrap().into_iter().map(rounded);
+        assert_eq!(Vec::from_iter(rounded), [0.75, 0.25, 0.0]);
+        assert!(as_probabilities(&[0.5, f32::NAN], true).is_err());
+        assert_eq!(as_probabilities(&[0.9, 0.8], false).unwrap(), [0.9, 0.8]);
+    }
+
+    #[test]
+    fn torchvision_rounds_half_a_pixel_to_the_even_offset() {
+        let offsets = |rounding| [9, 10, 11, 13].map(|left_out| offset(left_out, rounding));
+        assert_eq!(offsets(CropOffset::Down), [4, 5, 5, 6]);
+        assert_eq!(offsets(CropOffset::Torchvision), [4, 5, 6, 6]);
+    }
+
     fn settings() -> ClassifierSettings {
         ClassifierSettings {
             input: "image".into(),
@@ -177,6 +229,8 @@ mod tests {
             mean: [10.0, 20.0, 30.0],
             scale: [2.0, 4.0, 8.0],
             top: 2,
+            softmax: false,
+            crop_offset: CropOffset::Down,
         }
     }
 

@@ -1,5 +1,5 @@
-//! Recognisers of kind `command`: any program that takes the path of a photo and prints JSON. [`run`] processes one
-//! photo.
+//! Recognisers of kind `command`: any program that takes the path of a photo and prints JSON. Start with
+//! [`Command`].
 //!
 //! The program runs once per photo, in a process group of its own, without stdin, in the recogniser's folder. It must
 //! exit with status 0 in time. Unless its manifest says `silent`, it must also print one JSON value of at most
@@ -7,121 +7,180 @@
 //! Before that, only the file is checked: it must be a regular file within the size limit. The caller must end
 //! processes that left the group, with [`tree`](super::tree).
 
-use std::collections::HashSet;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsRawFd, RawFd};
-use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use rebound_agent_protocol::frame::{Failure, FailureCause, MAX_RESULT_BYTES};
-use rebound_agent_protocol::manifest::CommandSettings;
+use rebound_agent_protocol::frame::{
+    FAILURE_LOG_BYTES, Failure, FailureCause, MAX_RESULT_BYTES, Reply, Request, SUCCESS_LOG_BYTES,
+};
+use rebound_agent_protocol::manifest::{CommandSettings, Manifest};
 use serde_json::Value;
 
-use super::launch::{Launch, Program};
+use super::launch::{Program, Stdout, describe};
+use super::printed::{Printed, is_picture};
+use super::setting::Setting;
+use super::{ChildArgs, photo, sandbox};
 
-/// How many bytes from the end of a failed program's stderr appear in the error message.
-pub const STDERR_TAIL_BYTES: usize = 1024;
+/// A recogniser of kind `command`, ready for photos.
+pub(super) struct Command {
+    manifest: Manifest,
+    settings: CommandSettings,
+    setting: Setting,
+    /// The [`Manifest::stamp`] with which its files were last verified.
+    verified: Vec<Option<(u64, u64, i64, i64)>>,
+}
 
-/// A program's stderr quotes the photo's file if both have this many equal bytes in a row.
-const QUOTE_BYTES: usize = 12;
+impl Command {
+    /// Checks the files and the program. The error is a message for the operator.
+    pub fn load(
+        manifest: &Manifest,
+        settings: &CommandSettings,
+        args: &ChildArgs,
+    ) -> Result<Command, String> {
+        let verified = manifest.stamp();
+        manifest.verify_files().map_err(|error| error.to_string())?;
+        let setting = Setting::new(manifest, args)?;
+        setting.check_program(
+            manifest
+                .program()
+                .first()
+                .ok_or("the manifest names no program")?,
+        )?;
+        Ok(Command {
+            manifest: manifest.clone(),
+            settings: settings.clone(),
+            setting,
+            verified,
+        })
+    }
 
-/// Stands in an error message for stderr that quotes the photo's file.
-const WITHHELD: &str = "its message quotes the file, and is left out";
-
-/// Runs the recogniser's program on one photo. `agent` is the descriptor of a pipe from the agent, or −1 for none. If
-/// the agent closes that pipe, it no longer waits for the result, so the program is killed.
-pub fn run(
-    settings: &CommandSettings,
-    dir: &Path,
-    photo: &Path,
-    timeout: Duration,
-    agent: RawFd,
-) -> Result<Value, Failure> {
-    let Some((program, arguments)) = settings.program.split_first() else {
-        return Err(Failure::recogniser("the manifest names no program"));
-    };
-    let launch = Launch {
-        program,
-        arguments: arguments
-            .iter()
-            .map(AsRef::as_ref)
-            .chain([photo.as_os_str()])
-            .collect(),
-        dir,
-        stdout: !settings.silent,
-        memory: settings.max_memory_mib.map(|mib| mib.saturating_mul(1024 * 1024)),
-    };
-    let running = launch
-        .start()
-        .map_err(|error| Failure::recogniser(format!("{} cannot be started: {error}", program.display())))?;
-    let name = program.display();
-    let until = Instant::now() + timeout;
-    match collect_output(running, until, agent) {
-        Err(StopReason::Late) => {
-            let message = format!("{name} did not end within {} ms", timeout.as_millis());
-            Err(Failure::new(FailureCause::Timeout, message))
-        }
-        Err(StopReason::Unwanted) => Err(Failure::recogniser("the agent no longer waits for the answer")),
-        Err(StopReason::TooMuch) => {
-            let message = format!("{name} printed more than {MAX_RESULT_BYTES} bytes");
-            Err(Failure::new(FailureCause::ResultTooLarge, message))
-        }
-        Err(StopReason::Io(error)) => Err(Failure::recogniser(format!(
-            "the output of {name} cannot be read: {error}"
-        ))),
-        Ok((status, _, stderr)) if !status.success() => {
-            let words = if quotes(&stderr, photo) {
-                WITHHELD.as_bytes()
-            } else {
-                &stderr
+    /// Runs the program on one photo. `agent` is the descriptor of a pipe from the agent, or −1 for none. If the agent
+    /// closes that pipe, it no longer waits for the result, so the program is killed.
+    pub fn answer(&mut self, request: &Request, agent: RawFd) -> Reply {
+        let mut printed = Printed::new(self.setting.secrets.clone());
+        let outcome = self.run(request, agent, &mut printed);
+        // The program reads its files anew for each photo, so another version may have made this result.
+        if !self.is_unchanged() {
+            let replaced = Failure::new(FailureCause::Released, "its files were replaced");
+            return Reply {
+                is_last: true,
+                ..Reply::new(request.id, Err(replaced))
             };
-            Err(Failure::recogniser(failed(&name, status, words)))
         }
-        Ok(_) if settings.silent => Ok(Value::Null),
-        Ok((_, stdout, _)) => serde_json::from_slice(&stdout).map_err(|error| {
-            Failure::recogniser(format!("what {name} printed is not one JSON value: {error}"))
-        }),
+        let kept = if outcome.is_ok() {
+            SUCCESS_LOG_BYTES
+        } else {
+            FAILURE_LOG_BYTES
+        };
+        Reply {
+            log: printed.text(0, kept),
+            ..Reply::new(request.id, outcome)
+        }
+    }
+
+    fn is_unchanged(&mut self) -> bool {
+        let stamp = self.manifest.stamp();
+        let is_same = |now: Manifest| now.digest() == self.manifest.digest() && now.verify_files().is_ok();
+        let is_unchanged = stamp == self.verified || Manifest::load(self.manifest.dir()).is_ok_and(is_same);
+        self.verified = stamp;
+        is_unchanged
+    }
+
+    fn run(&self, request: &Request, agent: RawFd, printed: &mut Printed) -> Result<Value, Failure> {
+        photo::check_file(&request.path, request.max_photo_bytes)?;
+        let timeout = super::child::time_limit(request, &self.manifest);
+        let name = self.manifest.program()[0].display();
+        let unstarted = |error| Failure::recogniser(format!("{name} cannot be started: {error}"));
+        let (path, _copy) = self.show_photo(&request.path).map_err(unstarted)?;
+        let running = self.start(request, &path).map_err(unstarted)?;
+        let ended = collect_output(running, Instant::now() + timeout, agent, printed);
+        let answer = match ended {
+            Err(StopReason::Late) => Err((FailureCause::Timeout, late(&name, timeout))),
+            Err(StopReason::Unwanted) => {
+                return Err(Failure::recogniser("the agent no longer waits for the answer"));
+            }
+            Err(StopReason::TooMuch) => {
+                let message = format!("{name} printed more than {MAX_RESULT_BYTES} bytes");
+                Err((FailureCause::ResultTooLarge, message))
+            }
+            Err(StopReason::Io(error)) => Err((
+                FailureCause::Recogniser,
+                format!("the output of {name} cannot be read: {error}"),
+            )),
+            Ok((status, _)) if !status.success() => {
+                Err((FailureCause::Recogniser, format!("{name} {}", describe(status))))
+            }
+            Ok(_) if self.settings.silent => Ok(Value::Null),
+            Ok((_, stdout)) if self.setting.secrets.are_in(&stdout) => Err((
+                FailureCause::Recogniser,
+                format!("the answer of {name} has a secret in it"),
+            )),
+            Ok((_, stdout)) => serde_json::from_slice(&stdout).map_err(|error| {
+                printed.push(&stdout);
+                (
+                    FailureCause::Recogniser,
+                    format!("what {name} printed is not one JSON value: {error}"),
+                )
+            }),
+        };
+        if printed.end() > 0 {
+            withhold_quotes(printed, &request.path);
+        }
+        answer.map_err(|(cause, what)| Failure::new(cause, printed.explain(&what, 0)))
+    }
+
+    /// The path by which the program finds the photo. In a sandbox that is a copy, which stays until the folder is dropped.
+    fn show_photo(&self, photo: &Path) -> io::Result<(PathBuf, Option<tempfile::TempDir>)> {
+        if !self.setting.is_sandbox() {
+            return Ok((photo.to_owned(), None));
+        }
+        let folder = tempfile::tempdir_in(&self.setting.temporary)?;
+        let [own, name] = [folder.path(), photo].map(|path| path.file_name().unwrap_or_default());
+        std::fs::copy(photo, folder.path().join(name))?;
+        Ok((Path::new(sandbox::TEMPORARY).join(own).join(name), Some(folder)))
+    }
+
+    fn start(&self, request: &Request, photo: &Path) -> io::Result<Program> {
+        let words = self.manifest.program().iter().map(|word| word.as_os_str());
+        let words: Vec<&OsStr> = words.chain([photo.as_os_str()]).collect();
+        let variables = [
+            ("REBOUND_JOB", request.job.to_string()),
+            ("REBOUND_TASK", request.task.to_string()),
+            ("REBOUND_PARAMETERS", super::child::parameters(request)),
+        ];
+        let stdout = if self.settings.silent {
+            Stdout::Ignored
+        } else {
+            Stdout::Piped
+        };
+        let memory = self
+            .settings
+            .max_memory_mib
+            .map(|mib| mib.saturating_mul(1024 * 1024));
+        self.setting.start(&words, &variables, stdout, memory)
     }
 }
 
-/// True if `words` repeat a part of the file. Whoever submitted it reads the error message, and the file may be no
-/// photo at all.
-fn quotes(words: &[u8], file: &Path) -> bool {
-    if words.is_empty() || !file.is_file() {
-        return false;
-    }
-    let content = std::fs::read(file).unwrap_or_default();
-    let content = content.trim_ascii();
-    let length = QUOTE_BYTES.min(content.len()).max(1);
-    let said: HashSet<&[u8]> = words.windows(length).collect();
-    // Most bytes of a photo are in no text, which saves most of the lookups.
-    let mut is_said = [false; 256];
-    words.iter().for_each(|byte| is_said[usize::from(*byte)] = true);
-    let mut parts = content.split(|byte| !is_said[usize::from(*byte)]);
-    parts.any(|part| part.windows(length).any(|bytes| said.contains(bytes)))
+fn late(name: &dyn std::fmt::Display, timeout: Duration) -> String {
+    format!("{name} did not end within {} ms", timeout.as_millis())
 }
 
-fn failed(name: &dyn std::fmt::Display, status: ExitStatus, stderr: &[u8]) -> String {
-    let how = match (status.code(), status.signal()) {
-        (Some(code), _) => format!("ended with status {code}"),
-        (None, Some(signal)) => format!("was killed by signal {signal}"),
-        (None, None) => "ended".into(),
-    };
-    let words = String::from_utf8_lossy(stderr);
-    // Keep terminal escape sequences out of logs and terminals.
-    let words: String = words
-        .trim()
-        .chars()
-        .map(|c| if c.is_control() && c != '\n' { ' ' } else { c })
-        .collect();
-    if words.is_empty() {
-        format!("{name} {how}")
-    } else {
-        format!("{name} {how}: {words}")
-    }
+/// Whoever submitted the file reads the output, and the file may be no photo at all.
+fn withhold_quotes(printed: &mut Printed, file: &Path) {
+    let mut content = Vec::new();
+    let _ = File::open(file).and_then(|mut file| {
+        (&mut file).take(32).read_to_end(&mut content)?;
+        if !is_picture(&content) {
+            file.read_to_end(&mut content)?;
+            printed.withhold_quotes(&content);
+        }
+        Ok(())
+    });
 }
 
 enum StopReason {
@@ -138,12 +197,13 @@ impl From<io::Error> for StopReason {
 }
 
 /// Reads the program's stdout and stderr until it exits, the deadline `until` passes, or the pipe `agent` is closed. In
-/// every case the program and its process group have ended on return.
+/// every case the program and its process group have ended on return. Returns its stdout; its stderr goes to `printed`.
 fn collect_output(
     mut program: Program,
     until: Instant,
     agent: RawFd,
-) -> Result<(ExitStatus, Vec<u8>, Vec<u8>), StopReason> {
+    printed: &mut Printed,
+) -> Result<(ExitStatus, Vec<u8>), StopReason> {
     let mut stdout = Pipe::new(program.stdout.take());
     let mut stderr = Pipe::new(program.stderr.take());
     let mut ended = false;
@@ -159,10 +219,9 @@ fn collect_output(
         if stdout.bytes.len() > MAX_RESULT_BYTES {
             return Err(StopReason::TooMuch);
         }
-        let spare = stderr.bytes.len().saturating_sub(STDERR_TAIL_BYTES);
-        stderr.bytes.drain(..spare);
+        printed.push(&std::mem::take(&mut stderr.bytes));
         if ended && !more {
-            return Ok((program.wait()?, stdout.bytes, stderr.bytes));
+            return Ok((program.wait()?, stdout.bytes));
         }
     }
 }
@@ -253,178 +312,4 @@ fn wait_readable(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Runs a shell script as the recogniser's program, with the photo's path as `$0`.
-    fn sh(script: &str, timeout: Duration, max_memory_mib: Option<u64>) -> Result<Value, Failure> {
-        let program = ["/bin/sh", "-c", script].map(Into::into).to_vec();
-        let settings = CommandSettings {
-            program,
-            max_memory_mib,
-            silent: false,
-        };
-        run(
-            &settings,
-            Path::new("/"),
-            Path::new("/photos/1 2.jpg"),
-            timeout,
-            -1,
-        )
-    }
-
-    const LONG: Duration = Duration::from_secs(30);
-
-    #[test]
-    fn the_path_is_the_last_argument_and_the_output_is_the_result() {
-        let value = sh(r#"printf '{"photo": "%s", "in": "%s"}' "$0" "$PWD""#, LONG, None).unwrap();
-        assert_eq!(value, serde_json::json!({"photo": "/photos/1 2.jpg", "in": "/"}));
-    }
-
-    #[test]
-    fn a_program_that_fails_says_why() {
-        let failure = sh("echo '{}'; echo 'no such model' >&2; exit 3", LONG, None).unwrap_err();
-        assert_eq!(failure.cause, FailureCause::Recogniser);
-        assert_eq!(failure.message, "/bin/sh ended with status 3: no such model");
-        let failure = sh("kill -9 $$", LONG, None).unwrap_err();
-        assert_eq!(failure.message, "/bin/sh was killed by signal 9");
-    }
-
-    #[test]
-    fn last_words_that_quote_the_file_are_left_out() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "user = ada\npassword = tangerine-42\n").unwrap();
-        let message = |script: &str| {
-            let settings = CommandSettings {
-                program: ["/bin/sh", "-c", script].map(Into::into).to_vec(),
-                max_memory_mib: None,
-                silent: false,
-            };
-            run(&settings, Path::new("/"), file.path(), LONG, -1)
-                .unwrap_err()
-                .message
-        };
-        let quoting = message(r#"echo "bad line: $(tail -1 "$0")" >&2; exit 1"#);
-        assert_eq!(quoting, format!("/bin/sh ended with status 1: {WITHHELD}"));
-        assert!(message("echo 'no such user' >&2; exit 1").ends_with(": no such user"));
-    }
-
-    #[test]
-    fn only_the_last_words_are_told_without_control_characters() {
-        let script = r#"i=0; while [ $i -lt 3000 ]; do echo line$i; i=$((i+1)); done >&2; printf '\033[31mred' >&2; exit 1"#;
-        let failure = sh(script, LONG, None).unwrap_err();
-        assert!(
-            failure.message.len() < STDERR_TAIL_BYTES + 100,
-            "{}",
-            failure.message.len()
-        );
-        assert!(failure.message.ends_with("line2999\n [31mred"), "{failure}");
-    }
-
-    #[test]
-    fn output_that_is_not_one_json_value_is_refused() {
-        for script in ["echo hello", "echo '{} {}'", "true", r#"printf '"\377"'"#] {
-            let failure = sh(script, LONG, None).unwrap_err();
-            assert_eq!(failure.cause, FailureCause::Recogniser, "{script}");
-            assert!(
-                failure.message.contains("not one JSON value"),
-                "{script}: {failure}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_silent_program_answers_by_ending_well() {
-        let silent = |script: &str| {
-            let settings = CommandSettings {
-                program: ["/bin/sh", "-c", script].map(Into::into).to_vec(),
-                max_memory_mib: None,
-                silent: true,
-            };
-            run(&settings, Path::new("/"), Path::new("/x.jpg"), LONG, -1)
-        };
-        assert_eq!(silent("true").unwrap(), Value::Null);
-        assert_eq!(silent("echo hello").unwrap(), Value::Null);
-        assert_eq!(silent("exit 1").unwrap_err().cause, FailureCause::Recogniser);
-    }
-
-    #[test]
-    fn output_is_bounded_at_the_limit_and_one_over() {
-        let script = |bytes: usize| {
-            format!(
-                "printf '\"'; head -c {} /dev/zero | tr '\\0' x; printf '\"'",
-                bytes - 2
-            )
-        };
-        assert!(sh(&script(MAX_RESULT_BYTES), LONG, None).is_ok());
-        let failure = sh(&script(MAX_RESULT_BYTES + 1), LONG, None).unwrap_err();
-        assert_eq!(failure.cause, FailureCause::ResultTooLarge);
-        // A program that never stops printing is killed.
-        assert_eq!(
-            sh("yes", LONG, None).unwrap_err().cause,
-            FailureCause::ResultTooLarge
-        );
-    }
-
-    #[test]
-    fn a_program_that_hangs_is_killed_with_all_it_started() {
-        let dir = tempfile::tempdir().unwrap();
-        let pid = dir.path().join("pid");
-        let script = format!("sleep 600 & echo $! > {}; wait", pid.display());
-        let mut limit = Duration::from_millis(300);
-        // On a busy machine the script may be killed before it has written its pid: try again with more time.
-        let pid: i32 = loop {
-            let begun = Instant::now();
-            let failure = sh(&script, limit, None).unwrap_err();
-            assert_eq!(failure.cause, FailureCause::Timeout);
-            assert!(begun.elapsed() < limit + LONG);
-            let written = std::fs::read_to_string(&pid).unwrap_or_default();
-            if let Ok(pid) = written.trim().parse() {
-                break pid;
-            }
-            limit *= 2;
-        };
-        let deadline = Instant::now() + LONG;
-        while running(pid) {
-            assert!(Instant::now() < deadline, "process {pid} is still there");
-            std::thread::yield_now();
-        }
-    }
-
-    /// Whether the process exists and is not a zombie.
-    fn running(pid: i32) -> bool {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        stat.rsplit(')')
-            .next()
-            .and_then(|rest| rest.split_whitespace().next())
-            .is_some_and(|state| state != "Z")
-    }
-
-    #[test]
-    fn closing_the_outputs_does_not_escape_the_time_limit() {
-        let failure = sh("exec >&- 2>&-; sleep 600", Duration::from_millis(200), None).unwrap_err();
-        assert_eq!(failure.cause, FailureCause::Timeout);
-    }
-
-    #[test]
-    fn memory_is_bounded() {
-        let script = "x=$(head -c 300000000 /dev/zero | tr '\\0' x); echo ${#x}";
-        let failure = sh(script, LONG, Some(64)).unwrap_err();
-        assert_eq!(failure.cause, FailureCause::Recogniser, "{failure}");
-        assert!(sh("echo 1", LONG, Some(64)).is_ok());
-    }
-
-    #[test]
-    fn a_program_that_is_not_there_is_named() {
-        let settings = CommandSettings {
-            program: vec!["/no/such/program".into()],
-            max_memory_mib: None,
-            silent: false,
-        };
-        let failure = run(&settings, Path::new("/"), Path::new("/x.jpg"), LONG, -1).unwrap_err();
-        assert!(
-            failure.message.contains("/no/such/program cannot be started"),
-            "{failure}"
-        );
-    }
-}
+mod tests;

@@ -5,7 +5,7 @@
 //! small program. Here the new process shares the parent's memory instead, and the parent is suspended until exec has
 //! succeeded or failed (`clone(2)` with `CLONE_VM` and `CLONE_VFORK`).
 
-use std::ffi::{CString, OsStr};
+use std::ffi::{CString, OsStr, OsString};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -24,12 +24,22 @@ pub(super) struct Program {
     pid: libc::pid_t,
     /// Becomes readable when the program has ended.
     pub pidfd: OwnedFd,
-    /// The program's stdout; none if it was not requested.
+    /// The program's stdout, if it has a pipe of its own.
     pub stdout: Option<File>,
     /// The program's stderr.
     pub stderr: Option<File>,
     /// The program's exit status, set by [`Program::wait`].
     ended: Option<ExitStatus>,
+}
+
+/// Where a program's stdout goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stdout {
+    Ignored,
+    /// To a pipe of its own.
+    Piped,
+    /// To the pipe of its stderr.
+    WithStderr,
 }
 
 /// The program to start, and how to start it.
@@ -40,8 +50,10 @@ pub(super) struct Launch<'a> {
     pub arguments: Vec<&'a OsStr>,
     /// The program's working directory.
     pub dir: &'a Path,
-    /// Whether to capture the program's stdout.
-    pub stdout: bool,
+    /// The program's whole environment, as `NAME=VALUE`.
+    pub environment: Vec<OsString>,
+    /// Where the program's stdout goes.
+    pub stdout: Stdout,
     /// Limit of the program's address space in bytes (`RLIMIT_AS`); `None`: no limit.
     pub memory: Option<u64>,
 }
@@ -49,6 +61,7 @@ pub(super) struct Launch<'a> {
 /// Everything that the new process needs. Prepared in advance, because the new process must not allocate memory.
 struct Plan {
     argv: *const *const libc::c_char,
+    envp: *const *const libc::c_char,
     dir: *const libc::c_char,
     files: [RawFd; 3],
     memory: Option<libc::rlimit>,
@@ -66,21 +79,32 @@ impl Launch<'_> {
         for argument in &self.arguments {
             words.push(text(argument)?);
         }
-        let mut argv: Vec<*const libc::c_char> = words.iter().map(|word| word.as_ptr()).collect();
-        argv.push(ptr::null());
+        let variables = self.environment.iter().map(|variable| text(variable));
+        let variables = variables.collect::<io::Result<Vec<_>>>()?;
+        let pointers = |texts: &[CString]| -> Vec<*const libc::c_char> {
+            texts
+                .iter()
+                .map(|text| text.as_ptr())
+                .chain([ptr::null()])
+                .collect()
+        };
+        let (argv, envp) = (pointers(&words), pointers(&variables));
         let dir = text(self.dir.as_os_str())?;
         let null = File::options().read(true).write(true).open("/dev/null")?;
         let (stderr, stderr_end) = pipe()?;
-        let (stdout, stdout_end) = if self.stdout {
+        let (stdout, stdout_end) = if self.stdout == Stdout::Piped {
             pipe().map(|(ours, its)| (Some(ours), Some(its)))?
         } else {
             (None, None)
         };
-        let out = stdout_end
-            .as_ref()
-            .map_or_else(|| null.as_raw_fd(), AsRawFd::as_raw_fd);
+        let out = match (&stdout_end, self.stdout) {
+            (Some(pipe), _) => pipe.as_raw_fd(),
+            (None, Stdout::WithStderr) => stderr_end.as_raw_fd(),
+            (None, _) => null.as_raw_fd(),
+        };
         let mut plan = Plan {
             argv: argv.as_ptr(),
+            envp: envp.as_ptr(),
             dir: dir.as_ptr(),
             files: [null.as_raw_fd(), out, stderr_end.as_raw_fd()],
             memory: self.memory.map(|bytes| libc::rlimit {
@@ -157,7 +181,7 @@ extern "C" fn become_program(plan: *mut libc::c_void) -> libc::c_int {
     unsafe {
         let plan = &mut *plan.cast::<Plan>();
         if prepare(plan) {
-            libc::execvp(*plan.argv, plan.argv);
+            libc::execvpe(*plan.argv, plan.argv, plan.envp);
         }
         plan.errno = *libc::__errno_location();
         libc::_exit(127)
@@ -188,6 +212,10 @@ unsafe fn prepare(plan: &Plan) -> bool {
 }
 
 impl Program {
+    pub fn pid(&self) -> libc::pid_t {
+        self.pid
+    }
+
     /// Kills the program and all other processes in its group. Does nothing after [`Program::wait`]: the process
     /// group's id may have been reused.
     pub fn kill_group(&self) {
@@ -215,6 +243,24 @@ impl Program {
     }
 }
 
+/// How a process has ended, as the end of a sentence.
+pub fn describe(status: ExitStatus) -> String {
+    let name = |signal| match signal {
+        libc::SIGKILL => " (SIGKILL)",
+        libc::SIGABRT => " (SIGABRT)",
+        libc::SIGSEGV => " (SIGSEGV)",
+        libc::SIGBUS => " (SIGBUS)",
+        libc::SIGILL => " (SIGILL)",
+        libc::SIGFPE => " (SIGFPE)",
+        _ => "",
+    };
+    match (status.signal(), status.code()) {
+        (Some(signal), _) => format!("was killed by signal {signal}{}", name(signal)),
+        (None, Some(code)) => format!("ended with status {code}"),
+        (None, None) => "ended".to_string(),
+    }
+}
+
 impl Drop for Program {
     fn drop(&mut self) {
         self.kill_group();
@@ -231,7 +277,8 @@ mod tests {
             program: Path::new("sh"),
             arguments: vec![OsStr::new("-c"), OsStr::new(script)],
             dir: Path::new(dir),
-            stdout: false,
+            environment: Vec::new(),
+            stdout: Stdout::Ignored,
             memory: None,
         };
         launch.start()

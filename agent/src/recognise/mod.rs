@@ -7,7 +7,8 @@
 //! - [`photo`]: opens and decodes untrusted photos
 //! - [`quality`]: measures how good a photo is
 //! - [`resize`]: prepares pictures in the same way as in the models' training
-//! - [`classifier`], [`shelf`], [`shelf_text`], [`detector`], [`command`]: the kinds of recognisers
+//! - [`classifier`], [`shelf`], [`shelf_text`], [`detector`], `command`, [`server`]: the kinds of recognisers
+//! - `setting`, [`sandbox`], `printed`: where a program runs, and what is kept of its output
 //! - [`siglip`]: the second describer of `shelf-large`
 //! - [`found`]: makes what was found fit into a result
 //! - [`runtime`], [`session`]: ONNX Runtime
@@ -15,24 +16,29 @@
 
 pub mod child;
 pub mod classifier;
-pub mod command;
+mod command;
 mod crop;
 pub mod detector;
 pub mod found;
 mod launch;
 mod onnx;
 pub mod photo;
+mod printed;
 pub mod quality;
 mod regions;
 pub mod resize;
 pub mod runtime;
+pub mod sandbox;
+pub mod server;
 pub mod session;
+mod setting;
 pub mod shelf;
 pub mod shelf_text;
 pub mod siglip;
 pub mod tree;
 
 pub use child::{ChildArgs, child_main};
+pub use launch::describe;
 
 use image::RgbImage;
 use rebound_agent_protocol::frame::Failure;

@@ -38,8 +38,7 @@ pub fn kill_children() {
         match wait(libc::WNOHANG) {
             // There are children, and none of them has ended.
             0 => {
-                let children = processes().filter(|pid| parent(*pid) == Some(own));
-                if children.filter(|pid| kill(*pid)).count() == 0 {
+                if children(own).filter(|pid| kill(*pid)).count() == 0 {
                     return;
                 }
                 wait(0);
@@ -72,6 +71,11 @@ pub fn kill_marked(mark: &str) -> usize {
         killed.extend(left);
         std::thread::sleep(Duration::from_millis(1));
     }
+}
+
+/// The children of a process, the oldest first as a rule.
+pub fn children(of: libc::pid_t) -> impl Iterator<Item = libc::pid_t> {
+    processes().filter(move |pid| parent(*pid) == Some(of))
 }
 
 /// The ids of all processes.

@@ -124,6 +124,7 @@ fn attempts(run: v1::ResultRun) -> Vec<Attempt> {
             compressed: false,
             started_us,
             ended_us: started_us + run.took_us[at],
+            notes: Default::default(),
         }
     };
     (0..run.count as usize).map(attempt).collect()

@@ -129,7 +129,7 @@ impl Child {
     pub fn fatal(folder: &Path, variables: &[(&str, &str)]) -> (String, Option<i32>) {
         let mut child = Self::start(folder, &[], variables);
         match child.next() {
-            ChildEvent::Message(FromChild::Fatal { message }) => (message, child.close()),
+            ChildEvent::Message(FromChild::Fatal { message, .. }) => (message, child.close()),
             ChildEvent::Message(other) => panic!("it said {other:?}"),
             ChildEvent::End => panic!("it ended without a word"),
         }
@@ -179,6 +179,9 @@ impl Child {
             timeout_ms,
             action,
             spare_slots: self.spare_slots,
+            job: Default::default(),
+            parameters: String::new(),
+            task: Default::default(),
         };
         frame::write(self.to.as_mut().expect("it is open"), &request).unwrap();
         match self.next() {

@@ -11,7 +11,7 @@ use rebound_console::shown::and_cancelled;
 use rebound_console::wait;
 
 use super::select::{MatchedJobs, Selection, environment_of};
-use super::{report, results, retry};
+use super::{compare, download, report, rerun, results, retry};
 use crate::limits::LIST_DEFAULT;
 
 /// The subcommands of `rebound job`.
@@ -86,8 +86,22 @@ pub enum JobCommand {
         #[arg(long, hide = true)]
         failed: bool,
     },
+    /// Read the photos of ended jobs with another version, and compare the answers and the costs
+    ///
+    /// Uploaded photos are read too, as long as they are stored. The new job has the label `rerun-of`, and belongs to
+    /// no visit, so no report changes.
+    Rerun(rerun::RerunArgs),
+    /// Say how many answers of two jobs differ, and what each job has cost
+    Compare {
+        /// The id of the job with the earlier version
+        old: u64,
+        /// The id of a job with the same photos
+        new: u64,
+    },
     /// Print the recorded result of each photo
     Results(results::ResultsArgs),
+    /// Download the large and binary answers of a job
+    Download(download::DownloadArgs),
     /// Count labels or words over the job's photos
     Report(report::ReportArgs),
 }
@@ -96,7 +110,8 @@ impl JobCommand {
     /// The id of the job, if the command names exactly one.
     fn job(&self) -> Option<u64> {
         match self {
-            Self::List { .. } => None,
+            Self::List { .. } | Self::Rerun(_) | Self::Compare { .. } => None,
+            Self::Download(args) => Some(args.job),
             Self::Show { job, .. }
             | Self::Explain { job, .. }
             | Self::Watch { job, .. }
@@ -147,6 +162,9 @@ async fn dispatch(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failur
             }
         }
         JobCommand::Retry { job, failed: _ } => retry::run(ctx, job).await,
+        JobCommand::Rerun(args) => rerun::run(ctx, args).await,
+        JobCommand::Compare { old, new } => compare::run(ctx, old, new).await,
+        JobCommand::Download(args) => download::run(ctx, &args).await,
         JobCommand::Results(args) => results::run(ctx, &args).await,
         JobCommand::Report(args) => report::run(ctx, &args).await,
     }
@@ -315,6 +333,9 @@ fn facts(view: &JobView) -> Table {
         table.row(["waits for", why]);
     }
     table.row(["recogniser", &view.recogniser]);
+    if let Some(parameters) = &view.parameters {
+        table.row(["parameters", &parameters.to_string()]);
+    }
     table.row(["photos", &view.tasks.to_string()]);
     table.row(["waiting", &view.waiting.to_string()]);
     table.row(["given", &view.given.to_string()]);

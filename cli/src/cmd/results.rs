@@ -101,6 +101,9 @@ fn told(output: &Value) -> String {
         let words: Vec<&str> = words.map(|(text, _)| text).collect();
         return format!("{}: {}", counted(words.len() as u64, "word"), words.join(" "));
     }
+    if let (Some(_), Some(kind)) = (output.get("answer_file"), output["content_type"].as_str()) {
+        return format!("a file of {} bytes, {kind}", output["bytes"]);
+    }
     match output {
         Value::String(text) => text.clone(),
         other => other.to_string(),

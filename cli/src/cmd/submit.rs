@@ -38,15 +38,19 @@ pub struct SubmitArgs {
 /// Which photos to submit, and how.
 #[derive(Debug, Args)]
 pub struct JobArgs {
-    /// A job specification in YAML or JSON, or photos: files, directories, globs, lists, or -
+    /// A job specification in YAML or JSON, or photos: files, directories, globs, S3 prefixes, lists, or -
     ///
     /// A list has one path or URI per line, is a table with a column `photo`, `path`, `file` or `url`, or is JSON. With
-    /// -, stdin is a specification or a list.
+    /// -, stdin is a specification or a list. An `s3://` URI that ends with `/`, or has a `*`, is listed with your AWS
+    /// credentials.
     #[arg(required = true, value_name = "SPEC|DIR|GLOB|LIST|-")]
     sources: Vec<String>,
     /// The recogniser to run on the photos; `name@hex` pins its digest
     #[arg(long, value_name = "NAME")]
     recogniser: Option<String>,
+    /// A JSON object that the recogniser's program gets with each photo
+    #[arg(long, value_name = "JSON", value_parser = spec::parameters)]
+    parameters: Option<String>,
     /// The region of the photos' bucket, for example eu-central-1. Machines are bought there unless another region
     /// saves enough
     #[arg(long, value_name = "REGION")]
@@ -108,7 +112,9 @@ pub async fn submit(ctx: &mut Context, args: JobArgs, visit: Vec<Label>) -> Resu
     if !args.shared_files {
         can_be_read(&ctx.settings.servers.value, &photos)?;
     }
-    let orders = submissions(&spec, photos, key.as_deref(), args.batch)?;
+    // Only a listing of S3 may have more photos than a job takes.
+    let full = (photos.len() as u64 > TASKS_PER_JOB_MAX).then_some(TASKS_PER_JOB_MAX);
+    let orders = submissions(&spec, photos, key.as_deref(), args.batch.or(full))?;
     if args.dry_run {
         return dry_run(ctx, &spec, &orders);
     }
@@ -186,7 +192,7 @@ fn merge_options(
     };
     let Some(recogniser) = recogniser else {
         let how = "name a recogniser: --recogniser NAME, or `recogniser:` in a specification; \
-                   `rebound worker list` shows those that workers have";
+                   `rebound recogniser list` shows pushed ones, and `rebound worker list` installed ones";
         return Err(Failure::usage(how).at("recogniser"));
     };
     let mut labels: Vec<Label> = file.labels;
@@ -209,6 +215,7 @@ fn merge_options(
         drop_late: args.drop_late || file.drop_late,
         region: args.region.clone().or(file.region).unwrap_or_default(),
         minute_micro_usd: minute,
+        parameters: args.parameters.clone().or(file.parameters).unwrap_or_default(),
     };
     Ok((spec, file.photos, key))
 }

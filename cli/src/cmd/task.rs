@@ -1,10 +1,10 @@
-//! `rebound task`: shows one photo of a job.
+//! `rebound task`: shows one photo of a job, or its logs.
 
 use clap::Subcommand;
-use rebound_api::jobs::TaskView;
+use rebound_api::jobs::{LogView, TaskView};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, counted};
+use rebound_console::output::{Align, Table, clean, counted};
 use rebound_console::shown::photo;
 
 use super::results::summary;
@@ -22,11 +22,45 @@ pub enum TaskCommand {
         /// The photo's index in the job, from 0
         task: u64,
     },
+    /// Print the end of what the recogniser printed during each attempt
+    Logs {
+        /// The job's id
+        job: u64,
+        /// The photo's index in the job, from 0
+        #[arg(default_value_t = 0)]
+        task: u64,
+    },
 }
 
 /// Runs a `rebound task` command.
 pub async fn run(ctx: &mut Context, command: TaskCommand) -> Result<Exit, Failure> {
-    let TaskCommand::Show { job, task } = command;
+    match command {
+        TaskCommand::Show { job, task } => show(ctx, job, task).await,
+        TaskCommand::Logs { job, task } => logs(ctx, job, task).await,
+    }
+}
+
+async fn logs(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
+    let logs = ctx.client().task_with_logs(job, task).await?.logs;
+    let views: Vec<LogView> = logs.into_iter().map(Into::into).collect();
+    ctx.out.many(&views, |out, views| {
+        for view in views {
+            let (how, at) = (
+                view.cause.unwrap_or("succeeded"),
+                view.ended_at.as_deref().unwrap_or("-"),
+            );
+            out.line(&format!("--- {at}, worker {}: {how}", view.worker))?;
+            view.text.lines().try_for_each(|line| out.line(&clean(line)))?;
+        }
+        Ok(())
+    })?;
+    if views.is_empty() {
+        ctx.out.note("No attempt that has ended has printed anything.");
+    }
+    Ok(Exit::Ok)
+}
+
+async fn show(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
     let view = TaskView::from(ctx.client().task(job, task).await?);
     ctx.out.one(&view, |out, view| {
         out.table(&mut facts(view))?;
@@ -64,6 +98,9 @@ fn facts(view: &TaskView) -> Table {
     if let Some(result) = &view.result {
         table.row(["outcome", result.outcome]);
         table.row(["result", &summary(result)]);
+        if let Some(version) = &result.version {
+            table.row(["version", version]);
+        }
         let by = match result.given {
             0..=HIDDEN => format!("worker {}", result.worker),
             given => format!("worker {} as given at {given}", result.worker),

@@ -298,6 +298,16 @@ fn facts(view: &WorkerView) -> Table {
     let mut table = Table::facts();
     table.row(["worker", &view.worker.to_string()]);
     table.row(["name", &view.name]);
+    let pushed = match view
+        .platform
+        .as_ref()
+        .map(|platform| (platform.arch.unwrap_or("-"), platform.sandbox))
+    {
+        Some((arch, true)) => format!("all for {arch}"),
+        Some((_, false)) => "only ONNX models: it has no sandbox, and its log says why".to_owned(),
+        None => "none: upgrade the agent and the cluster".to_owned(),
+    };
+    table.row(["pushed versions", &pushed]);
     table.row(["state", state(view)]);
     if let Some(why) = &view.unhealthy {
         table.row(["unhealthy", why]);

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use rebound_core::limits::{ATTEMPTS_MAX, KEY_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PRIORITY_MAX};
+use rebound_proto::limits::PARAMETERS_BYTES_MAX;
 use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{Label, Resources};
 
@@ -18,10 +19,11 @@ const VERSION: u32 = 1;
 const GPUS_MAX: u32 = 64;
 
 /// The names of all top-level fields of a job specification.
-pub(super) const FIELDS: [&str; 14] = [
+pub(super) const FIELDS: [&str; 15] = [
     "version",
     "name",
     "recogniser",
+    "parameters",
     "region",
     "resources",
     "priority",
@@ -46,6 +48,8 @@ pub struct JobFile {
     pub name: Option<String>,
     /// The recogniser's name, with `@` and its digest if it is pinned.
     pub recogniser: Option<String>,
+    /// The JSON object that the recogniser's program gets with each photo.
+    pub parameters: Option<String>,
     /// The region of the photos' bucket.
     pub region: Option<String>,
     /// The resources that each photo needs.
@@ -128,6 +132,9 @@ pub fn parse(
             "version" => version(&node.value).map_err(|m| location.error(m))?,
             "name" => job.name = Some(text_of(node, value::job_name).map_err(|m| location.error(m))?),
             "recogniser" => job.recogniser = Some(text_of(node, recogniser).map_err(|m| location.error(m))?),
+            "parameters" => {
+                job.parameters = Some(json_object(&node.value.to_json()).map_err(|m| location.error(m))?)
+            }
             "region" => job.region = Some(text_of(node, region).map_err(|m| location.error(m))?),
             "resources" => job.resources = Some(resources(file, node)?),
             "priority" => {
@@ -222,6 +229,21 @@ fn with_unit<T>(node: &Node, read: impl Fn(&str) -> Result<T, ValueError>) -> Re
         Value::Whole(number) => read(&number.to_string()),
         Value::Number(number) => read(&number.to_string()),
         other => read(other.text()?),
+    }
+}
+
+/// Checks the parameters of a job, and writes them without spaces.
+pub fn parameters(text: &str) -> Result<String, String> {
+    json_object(&serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?)
+}
+
+fn json_object(value: &serde_json::Value) -> Result<String, String> {
+    match value.to_string() {
+        _ if !value.is_object() => Err(r#"must be an object, such as {"threshold": 0.5}"#.to_owned()),
+        text if text.len() > PARAMETERS_BYTES_MAX => {
+            Err(format!("may have at most {PARAMETERS_BYTES_MAX} bytes"))
+        }
+        text => Ok(text),
     }
 }
 

@@ -59,6 +59,7 @@ fn full() -> JobFile {
         idempotency_key: Some("wave-88121".into()),
         photos: vec!["file:///a.jpg".into(), "file:///b%20c.jpg".into()],
         notes: Vec::new(),
+        parameters: None,
     }
 }
 
@@ -92,7 +93,7 @@ fn complaints_name_the_place_the_field_and_the_fix() {
     let table = [
         (
             "nmae: x",
-            "3:1: nmae: no such field; there are: version, name, recogniser, region, resources, priority, deadline, drop_late, minute_usd, photo_timeout, max_attempts, labels, idempotency_key, photos",
+            "3:1: nmae: no such field; there are: version, name, recogniser, parameters, region, resources, priority, deadline, drop_late, minute_usd, photo_timeout, max_attempts, labels, idempotency_key, photos",
         ),
         (
             "name: 12",

@@ -9,6 +9,7 @@ mod list;
 mod node;
 mod photos;
 mod read;
+mod s3;
 mod value;
 
 use std::fmt;
@@ -16,10 +17,11 @@ use std::fmt;
 use rebound_console::exit::{Exit, Failure};
 
 pub use format::is_any_photo;
-pub use job::{JobFile, key_text, label, parse, recogniser, region};
+pub use job::{JobFile, key_text, label, parameters, parse, recogniser, region};
 pub use list::is_spec;
 pub use photos::{PhotoCollector, Photos, has_scheme, looks_like_glob};
 pub use read::{STDIN, read_file, read_stdin};
+pub use s3::{buckets, is_listing};
 pub use value::{deadline, dollars, job_name};
 
 /// An error in a specification, in a list of photos, or in the photos themselves.

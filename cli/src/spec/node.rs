@@ -62,6 +62,22 @@ impl Value {
         }
     }
 
+    /// The same value as JSON.
+    pub fn to_json(&self) -> serde_json::Value {
+        match self {
+            Self::Null => serde_json::Value::Null,
+            Self::Bool(value) => (*value).into(),
+            Self::Whole(value) => serde_json::Number::from_i128(*value).into(),
+            Self::Number(value) => (*value).into(),
+            Self::Text(text) => text.as_str().into(),
+            Self::List(nodes) => nodes.iter().map(|node| node.value.to_json()).collect(),
+            Self::Map(fields) => fields
+                .iter()
+                .map(|(key, node)| (&key.name, node.value.to_json()))
+                .collect(),
+        }
+    }
+
     /// The value as a boolean; an error if it has another type.
     pub fn as_bool(&self) -> Result<bool, ValueError> {
         match self {

@@ -9,7 +9,7 @@ use rebound_core::limits::URI_BYTES_MAX;
 use rebound_text::NoPhoto;
 
 use super::format::{OddFiles, is_any_photo, is_readable_photo, no_photo};
-use super::{SpecError, ValueError, list, read_file};
+use super::{SpecError, ValueError, list, read_file, s3};
 use crate::limits::{PHOTO_FOLDERS_DEEP_MAX, SUBMIT_PHOTOS_MAX};
 
 /// One source of photos.
@@ -55,6 +55,9 @@ impl PhotoCollector {
     pub fn add(&mut self, photos: &Photos) -> Result<(), SpecError> {
         let blame = |error: ValueError| SpecError::of_file("", error.0);
         match photos {
+            Photos::Any(text) | Photos::Glob(text) if s3::is_listing(text) => {
+                self.add_s3(text).map_err(blame)
+            }
             Photos::Any(text) => {
                 let path = self.base.join(text);
                 if text.is_empty() || has_scheme(text) || (path.is_file() && is_any_photo(&path)) {
@@ -119,6 +122,14 @@ impl PhotoCollector {
         }
         found.sort();
         found.iter().try_for_each(|path| self.push(file_uri(path)))
+    }
+
+    fn add_s3(&mut self, source: &str) -> Result<(), ValueError> {
+        let uris = s3::list(source, &mut self.odd)?;
+        if uris.is_empty() {
+            return Err(format!("has no photos ({}){}", ENDINGS.join(", "), self.skipped()).into());
+        }
+        uris.into_iter().try_for_each(|uri| self.push(uri))
     }
 
     /// What was skipped so far, as the end of an error message.

@@ -1,7 +1,8 @@
 """A client for Rebound's HTTP API. Start with `Client`; `types` has the shapes of the answers."""
 
 from . import types
-from .client import Client, Visit
+from .client import Client, Job, Visit
+from .server import BadPhoto, File, Photo, serve
 from .transport import Problem
 
-__all__ = ["Client", "Problem", "Visit", "types"]
+__all__ = ["BadPhoto", "Client", "File", "Job", "Photo", "Problem", "Visit", "serve", "types"]

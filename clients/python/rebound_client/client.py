@@ -1,4 +1,4 @@
-"""Visits, their photos and their reports."""
+"""Visits with their photos and reports, and plain jobs with their results."""
 
 # Options go to httpx as they are, and JSON has any shape.
 # ruff: noqa: ANN401
@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import datetime
 import hashlib
+import math
 import os
 import time
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal, Self
 
@@ -60,6 +61,10 @@ class Client:
         response = request(self._http, self._patience, method, url, **options)
         return response.json() if response.content else None
 
+    def download(self, url: str) -> bytes:
+        """Like `call`, for a route that answers `GET` with a file."""
+        return request(self._http, self._patience, "GET", url).content
+
     def open_visit(self, store: str, *, id: str | None = None, date: datetime.date | None = None) -> Visit:
         """Opens a visit, today by default. With an `id` of your own, a program that is run again goes on with it."""
         visit = Visit(self, id or uuid.uuid4().hex)
@@ -71,17 +76,27 @@ class Client:
         self, *, store: str | None = None, day: datetime.date | None = None, same_photos: bool = False
     ) -> Iterator[types.Visit]:
         """All visits that match. With `same_photos`, each names the others that have one of its photos."""
-        return self._pages("visits", "visits", {"store": store, "day": day, "same_photos": same_photos or None})
+        return self.pages(path("visits"), "visits", {"store": store, "day": day, "same_photos": same_photos or None})
 
     def unvisited_stores(
         self, first: datetime.date | None = None, last: datetime.date | None = None, *, rep: str | None = None
     ) -> Iterator[types.Store]:
         """The stores without a finished visit on these days, by default in this month."""
-        return self._pages("unvisited-stores", "stores", {"from": first, "to": last, "rep": rep})
+        return self.pages(path("unvisited-stores"), "stores", {"from": first, "to": last, "rep": rep})
 
-    def _pages(self, route: str, items: str, params: dict[str, Any]) -> Iterator[Any]:
+    def submit(self, recogniser: str, photos: Iterable[str], *, key: str | None = None, **job: Any) -> Job:
+        """Submits up to 2 000 URLs. `job` has further fields of `types.NewJob`, such as `parameters`.
+
+        With a `key` of your own, a program that is run again gets the same job.
+        """
+        body = {"recogniser": recogniser, "photos": list(photos), **job}
+        made = self.call("POST", path("jobs"), json=body, headers={"Idempotency-Key": key} if key else {})
+        return Job(self, made["id"])
+
+    def pages(self, url: str, items: str, params: dict[str, Any]) -> Iterator[Any]:
+        """The `items` of all pages of any list of the API."""
         while True:
-            page = self.call("GET", path(route), params=params)
+            page = self.call("GET", url, params=params)
             yield from page[items]
             if not page["next"]:
                 return
@@ -96,6 +111,37 @@ class Client:
         """The next page of reports that are new or have changed. Store its `cursor`, and pass it the next time."""
         page: types.FeedPage = self.call("GET", path("reports"), params={"cursor": cursor})
         return page
+
+
+class Job:
+    """Photos for one recogniser. `Job(client, id)` refers to one that exists."""
+
+    def __init__(self, client: Client, id: str | int) -> None:
+        self.client, self.id = client, str(id)
+
+    def wait(self, *, timeout: float | None = None) -> types.Job:
+        """Waits until the job has ended, and returns it. Raises `TimeoutError` after `timeout` seconds."""
+        end = time.monotonic() + (math.inf if timeout is None else timeout)
+        while True:
+            wait = round(min(max(end - time.monotonic(), 0), WAIT_SECONDS_MAX))
+            job: types.Job = self.client.call("GET", path("jobs", self.id), headers={"Prefer": f"wait={wait}"})
+            if job["state"] in ("done", "cancelled"):
+                return job
+            if wait == 0:
+                raise TimeoutError(f"job {self.id} has not ended: {job.get('waiting_for') or job['state']}")
+
+    def results(self, *, timeout: float | None = None) -> Iterator[types.TaskResult]:
+        """Waits like `wait`, and then gives the result of each photo in order, also of those that have failed."""
+        self.wait(timeout=timeout)
+        return self.client.pages(path("jobs", self.id, "results"), "results", {})
+
+    def answer(self, task: int) -> bytes:
+        """The large or binary answer for a photo, whose `output` has `answer_file`."""
+        return self.client.download(path("jobs", self.id, "tasks", str(task), "answer"))
+
+    def cancel(self) -> None:
+        """Cancels the photos that have not ended."""
+        self.client.call("POST", path("jobs", self.id, "cancel"))
 
 
 class Visit:

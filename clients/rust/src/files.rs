@@ -15,7 +15,7 @@ use crate::{Client, ClientError};
 /// Length of the parts in which a file is sent, in bytes.
 const PART_BYTES: usize = 256 * 1024;
 /// Maximum number of digests in one request.
-const DIGESTS_MAX: usize = 1_000;
+pub(crate) const DIGESTS_MAX: usize = 1_000;
 
 /// The name of a file with this content: its sha256 in lower-case hex.
 pub fn file_digest(content: &[u8]) -> String {
@@ -27,17 +27,7 @@ impl Client {
     /// deletes a file to which nothing, such as a catalogue, has referred for six hours.
     pub async fn put_file(&self, content: Bytes) -> Result<String, ClientError> {
         let digest = file_digest(&content);
-        let make = |_| {
-            let head = v1::PutFileRequest {
-                digest: digest.clone(),
-                ..Default::default()
-            };
-            let parts = content.chunks(PART_BYTES).map(|part| v1::PutFileRequest {
-                content: content.slice_ref(part),
-                ..Default::default()
-            });
-            tokio_stream::iter(std::iter::once(head).chain(parts).collect::<Vec<_>>())
-        };
+        let make = |_| messages(&digest, &content);
         let put = self.call(Idempotent::Yes, self.file_limits(), make, |c, r| async {
             files(c).put(r).await
         });
@@ -88,6 +78,22 @@ impl Client {
             ..self.limits()
         }
     }
+}
+
+/// The messages that send a file.
+pub(crate) fn messages(
+    digest: &str,
+    content: &Bytes,
+) -> impl tokio_stream::Stream<Item = v1::PutFileRequest> + use<> {
+    let head = v1::PutFileRequest {
+        digest: digest.to_owned(),
+        ..Default::default()
+    };
+    let parts = content.chunks(PART_BYTES).map(|part| v1::PutFileRequest {
+        content: content.slice_ref(part),
+        ..Default::default()
+    });
+    tokio_stream::iter(std::iter::once(head).chain(parts).collect::<Vec<_>>())
 }
 
 async fn download(channel: Channel, request: Request<v1::GetFileRequest>) -> Result<Response<Bytes>, Status> {

@@ -44,6 +44,7 @@ mod insight;
 mod inventory;
 pub mod limits;
 mod members;
+mod recognisers;
 mod results;
 mod rolls;
 mod route;
@@ -309,10 +310,20 @@ impl Client {
 
     /// One task of a job.
     pub async fn task(&self, job: u64, task: u64) -> Result<TaskReply, ClientError> {
+        self.read_task(job, task, false).await
+    }
+
+    /// Like [`Client::task`], with what the recogniser printed during each attempt.
+    pub async fn task_with_logs(&self, job: u64, task: u64) -> Result<TaskReply, ClientError> {
+        self.read_task(job, task, true).await
+    }
+
+    async fn read_task(&self, job: u64, task: u64, with_logs: bool) -> Result<TaskReply, ClientError> {
         let make = |timeout_us| TaskRequest {
             timeout_us,
             job,
             task,
+            with_logs,
         };
         self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).task(r).await

@@ -63,8 +63,8 @@ if [ -n "$archives" ]; then
   echo "rebound: installing s3://${bucket}/$key"
   aws s3api get-object --bucket '${bucket}' --key "$key" --version-id "$version" /var/tmp/rebound.tar.gz >/dev/null
   echo "$sha256  /var/tmp/rebound.tar.gz" | sha256sum --check --quiet
-  tar --extract --gzip --no-overwrite-dir --file /var/tmp/rebound.tar.gz --directory / \
-    opt/rebound/rebound-agent opt/rebound/libonnxruntime.so opt/rebound/recognisers opt/rebound/licenses \
+  tar --extract --gzip --no-overwrite-dir --file /var/tmp/rebound.tar.gz --directory / --wildcards \
+    opt/rebound/rebound-agent 'opt/rebound/lib*' opt/rebound/recognisers opt/rebound/licenses \
     usr/lib/systemd/system/rebound-agent.service
   rm /var/tmp/rebound.tar.gz
 fi

@@ -181,7 +181,7 @@ fn report(photo: &str, result: &serde_json::Value, taught: &BTreeSet<String>, in
             job: 1,
             task: 0,
             uri: format!("file:///{photo}"),
-            outcome: outcome.map_or_else(|error| Outcome::Failed(error.to_string()), Outcome::Seen),
+            outcome: outcome.map_or_else(|error| Outcome::Unusable(error.to_string()), Outcome::Seen),
         }],
         closed: true,
         taught: taught.clone(),

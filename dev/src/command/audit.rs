@@ -170,7 +170,7 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
             decode_entry(data).map_err(|why| Failure::failed(format!("the audit: entry {index}: {why}")))?;
         terms.insert(*term);
         let applied = state.apply(*index, *term, entry.as_ref());
-        for event in applied.events {
+        for event in &applied.events {
             let Some(job) = event.job else { continue };
             match event.fact {
                 Fact::Recorded {
@@ -189,7 +189,7 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
         }
         if let Some(entry) = entry {
             audit.workers_lost += u64::from(matches!(entry.command, Command::WorkerLost { .. }));
-            model.apply(*index, &entry);
+            model.follow(*index, &entry, &applied, &state);
         }
         if index % DIGEST_EVERY == 0 || last.contains(index) {
             past.follow(&mut state);

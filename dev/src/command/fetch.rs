@@ -85,12 +85,27 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
 /// The recogniser that the agent makes of `shelf` and a model from its hub.
 pub const LARGE: &str = "shelf-large";
 
-/// Makes [`LARGE`] in the folder of recognisers that has `shelf`, and returns that folder.
-pub fn large(folder: PathBuf) -> Result<PathBuf, Failure> {
+/// Makes [`LARGE`] in the folder of recognisers that has `shelf`, and returns that folder. If this user may not write there,
+/// it makes both in the cache.
+pub fn large(mut folder: PathBuf) -> Result<PathBuf, Failure> {
+    if tempfile::tempfile_in(&folder).is_err() {
+        let own = cache()?.join("large");
+        let copy = || {
+            fs::create_dir_all(own.join("shelf"))?;
+            fs::read_dir(folder.join("shelf"))?.try_for_each(|entry| {
+                let entry = entry?;
+                fs::copy(entry.path(), own.join("shelf").join(entry.file_name())).map(drop)
+            })
+        };
+        copy().map_err(|error| Failure::failed(format!("{}: {error}", own.display())))?;
+        folder = own;
+    }
     let mut agent = Command::new(sibling::program("rebound-agent")?);
     match agent
         .args(["fetch", LARGE, "--recognisers"])
         .arg(&folder)
+        // This command's own answer goes to stdout.
+        .stdout(std::io::stderr())
         .status()
     {
         Ok(ended) if ended.success() => Ok(folder),
@@ -137,7 +152,7 @@ fn run(script: &Path, part: &str) -> Result<(), Failure> {
 }
 
 /// The folder for fetched files. Agents look for ONNX Runtime there, too.
-fn cache() -> Result<PathBuf, Failure> {
+pub fn cache() -> Result<PathBuf, Failure> {
     let named = |name: &str| {
         std::env::var_os(name)
             .map(PathBuf::from)

@@ -4,7 +4,7 @@
 pub mod audit;
 pub mod burst;
 pub mod demo;
-mod fetch;
+pub mod fetch;
 mod figures;
 mod kills;
 mod labels;
@@ -374,7 +374,7 @@ fn shipped(beside: PathBuf) -> Vec<PathBuf> {
 }
 
 /// The folder that contains the recogniser `name`: the one that the user has `named`, or one with those that ship.
-pub(crate) fn recognisers(ctx: &mut Context, named: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
+pub fn recognisers(ctx: &mut Context, named: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
     let tried: Vec<PathBuf> = match named {
         Some(dir) => vec![dir.to_owned()],
         None => shipped(sibling::program("recognisers")?),

@@ -45,7 +45,7 @@ impl Process {
         };
         match frame::read(&mut process.replies) {
             Ok(Some(FromChild::Ready { .. })) => Ok(process),
-            Ok(Some(FromChild::Fatal { message })) => Err(Failure::failed(message)),
+            Ok(Some(FromChild::Fatal { message, .. })) => Err(Failure::failed(message)),
             _ => Err(failed(&"it ended before the recogniser was ready")),
         }
     }
@@ -61,6 +61,9 @@ impl Process {
             timeout_ms: 0,
             spare_slots: 0,
             action,
+            job: Default::default(),
+            parameters: String::new(),
+            task: Default::default(),
         };
         match frame::write(&mut self.requests, &request).and_then(|()| frame::read(&mut self.replies)) {
             Ok(Some(FromChild::Reply(reply))) => Ok(reply.outcome),

@@ -17,6 +17,8 @@ pub struct JobView {
     pub environment: String,
     pub actor: String,
     pub recogniser: String,
+    /// What the recogniser's program gets with each photo.
+    pub parameters: Option<Value>,
     pub state: &'static str,
     /// The job's state in a word for people. A job in the state `closed` is `running` if workers hold some of its
     /// photos, else `waiting`.
@@ -91,6 +93,7 @@ impl From<v1::Job> for JobView {
             environment: job.environment,
             actor: job.actor,
             recogniser: spec.recogniser,
+            parameters: serde_json::from_str(&spec.parameters).ok(),
             state,
             status,
             tasks: job.tasks,
@@ -146,6 +149,8 @@ pub struct ResultView {
     pub message: Option<String>,
     /// The recogniser's output: JSON objects and arrays as JSON, anything else as text.
     pub output: Option<Value>,
+    /// The first eight hex digits of the digest of the recogniser that made it, if that is known.
+    pub version: Option<String>,
     pub given: u64,
     pub worker: u64,
     pub started_at: Option<String>,
@@ -174,6 +179,7 @@ impl ResultView {
             message: (!succeeded).then(text),
             output: succeeded.then(|| output_value(&result.output)),
             uri: result.uri,
+            version: text_opt(result.version),
             given: result.given,
             worker: result.worker,
             started_at: time_opt(result.started_us),
@@ -209,6 +215,27 @@ pub struct AttemptView {
     pub cause: Option<&'static str>,
     pub message: String,
     pub ended_at: Option<String>,
+}
+
+/// The end of what a recogniser printed during one attempt.
+#[derive(Clone, Debug, Serialize)]
+pub struct LogView {
+    pub worker: u64,
+    /// Why the attempt gave no result; none if it succeeded.
+    pub cause: Option<&'static str>,
+    pub ended_at: Option<String>,
+    pub text: String,
+}
+
+impl From<v1::AttemptLog> for LogView {
+    fn from(log: v1::AttemptLog) -> Self {
+        Self {
+            worker: log.worker,
+            cause: cause(log.cause()),
+            ended_at: time_opt(log.ended_us),
+            text: log.text,
+        }
+    }
 }
 
 impl From<v1::TaskReply> for TaskView {

@@ -18,6 +18,7 @@ pub mod jobs;
 pub mod map;
 pub mod policy;
 pub mod pools;
+pub mod recognisers;
 pub mod rolls;
 pub mod sentences;
 pub mod settings;

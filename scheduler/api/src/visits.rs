@@ -41,6 +41,9 @@ pub struct VisitView {
     /// Other visits that have one of its photos, if that was asked for.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub same_photos: Vec<String>,
+    /// The pushed version that reads its photos, as `NAME@PREFIX`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub version: String,
 }
 
 /// What a visit's report says, in short.
@@ -125,6 +128,7 @@ impl From<v1::Visit> for VisitView {
             store_name: known(visit.store_name),
             findings: visit.findings.map(Into::into),
             same_photos: visit.same_photos,
+            version: visit.version,
             closes_at: time_opt(visit.closes_at_us),
             live_jobs: visit.live_jobs,
             held_until: time_opt(visit.held_until_us),

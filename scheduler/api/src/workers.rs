@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::jobs::ResourcesView;
 use crate::pools::market;
+use crate::recognisers::PlatformView;
 use crate::text::{hex_opt, text_opt, time_opt};
 
 /// A worker, as JSON output shows it.
@@ -17,6 +18,8 @@ pub struct WorkerView {
     pub slots: u32,
     pub resources: Option<ResourcesView>,
     pub recognisers: Vec<RecogniserView>,
+    /// None if it runs no pushed versions.
+    pub platform: Option<PlatformView>,
     pub given: u64,
     pub running: u32,
     pub spooled: u32,
@@ -67,6 +70,7 @@ impl From<v1::Worker> for WorkerView {
             slots: worker.slots,
             resources: worker.resources.map(Into::into),
             recognisers: worker.recognisers.into_iter().map(recogniser).collect(),
+            platform: worker.platform.map(Into::into),
             given: worker.given,
             running: worker.running,
             spooled: worker.spooled,

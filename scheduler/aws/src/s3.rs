@@ -63,7 +63,7 @@ const VERSION: &str = "?versionId=";
 const ETAG: &str = "?etag=";
 
 /// Separates an S3 key from the version id that follows it, if there is one; drops an ETag.
-fn key_and_version(named: &str) -> (&str, Option<&str>) {
+pub fn key_and_version(named: &str) -> (&str, Option<&str>) {
     // A version id is opaque: it may contain `+`, `/` and `=`, for example.
     let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?');
     let behind = |mark: &str| {

@@ -9,13 +9,36 @@ pub mod health;
 pub mod ledger;
 pub mod policy;
 pub mod pools;
+pub mod recognisers;
 pub mod settings;
 
 use rebound_proto::v1;
 
 use crate::event::Cause;
-use crate::types::{Market, Pool, Resources};
+use crate::types::{Arch, Market, Platform, Pool, Resources};
 use crate::version::{Build, FIRST, Versions};
+
+fn platform_in(wire: v1::Platform) -> Platform {
+    let arch = match wire.arch() {
+        v1::Arch::Unspecified => None,
+        v1::Arch::X8664 => Some(Arch::X86),
+        v1::Arch::Arm64 => Some(Arch::Arm),
+    };
+    let sandbox = wire.sandbox;
+    Platform { arch, sandbox }
+}
+
+fn platform_out(own: Platform) -> v1::Platform {
+    let arch = match own.arch {
+        None => v1::Arch::Unspecified,
+        Some(Arch::X86) => v1::Arch::X8664,
+        Some(Arch::Arm) => v1::Arch::Arm64,
+    };
+    v1::Platform {
+        arch: arch.into(),
+        sandbox: own.sandbox,
+    }
+}
 
 /// Converts a machine's or a photo's resources from their protobuf message. A missing message stands for no resources.
 pub fn resources_in(wire: Option<&v1::Resources>) -> Resources {

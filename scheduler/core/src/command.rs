@@ -17,21 +17,22 @@ use crate::state::fleet::observations::MachineObservation;
 use crate::state::work::uploads::{NewPhoto, UploadCommand};
 use crate::state::work::visits::VisitCommand;
 use crate::types::{
-    Caller, ClusterId, EntryId, Fence, Index, InstanceId, JobId, MicroUsd, Pool, Recogniser, ReplicaId,
-    Resources, Time, TraceId, WorkerId,
+    Caller, ClusterId, EntryId, Fence, Index, InstanceId, JobId, MicroUsd, Pool, ReplicaId, Time, TraceId,
+    WorkerId,
 };
 use crate::version::{self, Build};
 
 mod deadline;
 mod plan;
 mod scale;
+mod spec;
 mod stored_spec;
 mod visit_terms;
 
 pub use deadline::Deadline;
 pub use plan::{Assign, AssignReason, Plan, Reassign};
 pub use scale::*;
-use stored_spec::StoredSpec;
+pub use spec::{Join, Pushed, Spec};
 pub use visit_terms::{Inherit, VisitTerms};
 
 /// The oldest cluster version. Every build can read entries with this version.
@@ -258,6 +259,8 @@ pub enum Command {
     SignOut { user: Subject, session: Time },
     /// Records the parts of the cloud that the leader doubts. Also releases a brake that need not wait for a person.
     Health(crate::state::Doubts),
+    /// Pushes, chooses or deletes a version of a recogniser.
+    Recogniser(Box<crate::state::recognisers::RecogniserCommand>),
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -335,11 +338,9 @@ impl Command {
         /// Allowance in bytes for all fields that are not counted below.
         const HEAD: usize = 128;
         HEAD + match self {
-            Command::Open(open) => open.photos.packed().len() + open.key.len(),
+            Command::Open(open) => open.photos.packed().len() + open.key.len() + open.spec.parameters.len(),
             Command::Append { photos, .. } => photos.packed().len(),
-            Command::RecordResults { results, .. } => {
-                results.iter().map(|report| report.rows.bytes() + 32).sum()
-            }
+            Command::RecordResults { results, .. } => results.iter().map(|report| report.bytes() + 32).sum(),
             Command::ApplyPlan(plan) => (plan.assign.len() + plan.reassign.len()) * 32,
             Command::Settings(changes) => changes.len() * 12,
             Command::Expire { keys, jobs } => (keys.len() + jobs.len()) * 10,
@@ -363,6 +364,7 @@ impl Command {
                 .map(|place| place.uri.len() + place.key.len())
                 .sum(),
             Command::Past(command) => command.bytes(),
+            Command::Recogniser(command) => command.bytes(),
             Command::Document(part) => part.content.len() + part.name.len(),
             _ => 0,
         }
@@ -395,6 +397,7 @@ impl Command {
             Command::Past(_) => version::PAST_VISITS,
             Command::SignOut { .. } => version::SIGN_OUT,
             Command::Health(_) => version::HEALTH,
+            Command::Recogniser(_) => version::PUSH,
             Command::Roll(command) if command.revokes() => version::HEALTH,
             Command::Roll(_) => version::ROLLS,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
@@ -484,73 +487,6 @@ pub struct Open {
     pub inherit: Inherit,
 }
 
-/// What runs a photo, and how. Equal specs of an environment are stored once for all its jobs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(from = "StoredSpec", into = "StoredSpec")]
-pub struct Spec {
-    /// The recogniser's name, optionally followed by `@` and the beginning of its digest in hex.
-    pub recogniser: String,
-    /// The processors, memory and GPUs that one photo needs.
-    pub resources: Resources,
-    /// Time limit for one photo in the recogniser, in µs; 0: the recogniser's own limit applies.
-    pub photo_timeout: u64,
-    /// Failed attempts after which a photo has failed for good; 0: the setting `max_attempts` applies.
-    pub max_attempts: u32,
-    /// If true, a photo whose deadline has passed is not given to a worker any more: it ends as dropped.
-    pub drop_late: bool,
-    /// The region of the photos' bucket; empty: unknown. Transfer to a machine in another region costs money.
-    pub region: String,
-    /// What it is worth to finish a thousand photos one minute sooner; `None`: the buying policy's value applies.
-    pub minute: Option<MicroUsd>,
-    /// The end of the sleep in which the photos came, if they have to wait for it. Only `apply` sets it.
-    pub held_until: Option<Time>,
-}
-
-impl Spec {
-    /// The recogniser's name without the digest.
-    pub fn name(&self) -> &str {
-        let digest = self.recogniser.find('@');
-        &self.recogniser[..digest.unwrap_or(self.recogniser.len())]
-    }
-}
-
-/// A worker that joins.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Join {
-    /// The machine's name. On a machine that the cluster bought, this is its [`InstanceId`].
-    pub name: String,
-    /// A random number that the agent draws at each start.
-    pub nonce: u64,
-    /// How many photos the worker works on at once.
-    pub slots: u32,
-    /// The processors, memory and GPUs that the machine has.
-    pub resources: Resources,
-    /// The EC2 capacity pool of the machine, if it has one.
-    pub pool: Pool,
-    /// The recognisers that the worker can run.
-    pub recognisers: Vec<Recogniser>,
-    /// The agent's version.
-    pub version: String,
-    /// How long the machine had been up when the agent started, in µs; 0: unknown.
-    pub up: u64,
-}
-
-impl Join {
-    /// True if the worker has the recogniser that a spec wants.
-    pub fn has_recogniser(&self, spec: &Spec) -> bool {
-        let (name, digest) = spec.recogniser.split_once('@').unwrap_or((&spec.recogniser, ""));
-        let fits = |one: &Recogniser| {
-            one.name == name && (digest.is_empty() || hex::encode(&one.digest).starts_with(digest))
-        };
-        self.recognisers.iter().any(fits)
-    }
-
-    /// True if the worker has the recogniser and the resources for a photo of the spec.
-    pub fn could_run(&self, spec: &Spec) -> bool {
-        self.has_recogniser(spec) && self.resources.fit_count(&spec.resources) > 0
-    }
-}
-
 /// Attempts of consecutive tasks that ended in the same way, reported together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskResults {
@@ -564,9 +500,20 @@ pub struct TaskResults {
     pub cause: Option<Cause>,
     /// The results or error messages, one for each task, in the order of the tasks.
     pub rows: Rows,
+    /// The first bytes of the digest of the recogniser that made the attempts, if one did.
+    #[serde(with = "Added::<16, 4>")]
+    pub version: Option<[u8; 4]>,
+    /// What it printed during each attempt. Empty if it printed nothing during any.
+    #[serde(with = "Added::<16, 5>")]
+    pub logs: Vec<Bytes>,
 }
 
 impl TaskResults {
+    /// Size of its rows and logs, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.rows.bytes() + self.logs.iter().map(|log| log.len() + 2).sum::<usize>()
+    }
+
     /// The index after the last reported task. On overflow it saturates at `u64::MAX`, which is no task's index.
     pub fn end(&self) -> u64 {
         self.first.saturating_add(self.rows.len())

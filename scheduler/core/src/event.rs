@@ -58,6 +58,13 @@ pub enum Cause {
     Dropped,
 }
 
+impl Fact {
+    /// True if the cluster has moved to a newer version. Agents must then say hello again.
+    pub fn raises_version(&self) -> bool {
+        matches!(self, Fact::Began { .. } | Fact::Upgraded { .. })
+    }
+}
+
 impl Cause {
     /// True if the photo left its worker before the attempt had ended. Such attempts do not count as failures.
     pub fn is_loss(self) -> bool {
@@ -223,6 +230,11 @@ pub enum Fact {
     Restored { cluster: ClusterId, before: ClusterId },
     /// The cluster runs at a higher version from the next entry on.
     Upgraded { from: u16, to: u16 },
+    /// A pushed version, `NAME@PREFIX`, has changed as the words say.
+    Version {
+        recogniser: String,
+        change: &'static str,
+    },
     /// The recorded build of a server is new or has changed.
     MemberBuild { server: ReplicaId, build: Build },
     /// A launch was committed: the cloud will be asked for machines.

@@ -226,3 +226,14 @@ pub const RESULTS_PER_REPORT_MAX: usize = 1_024;
 /// Maximum number of jobs that one read looks through for those that match its filter. Looking through them takes some
 /// milliseconds if they are packed.
 pub const LIST_SOON_MAX: usize = 10_000;
+
+/// Maximum number of pushed versions of recognisers.
+pub const VERSIONS_MAX: usize = 1_000;
+/// Maximum number of files of one version: 32 GiB in whole parts, and a short part for each layer.
+pub const VERSION_PARTS_MAX: usize = 2_560;
+/// Maximum number of bytes of a version's secrets, with their names.
+pub const VERSION_SECRET_BYTES_MAX: usize = 68 * 1024;
+/// Maximum number of photos that one process of a recogniser takes at a time.
+pub const CONCURRENCY_MAX: u32 = 64;
+/// The cluster remembers the manifests of this many installed recognisers: those that were offered last.
+pub const INSTALLED_KEPT: usize = 1_024;

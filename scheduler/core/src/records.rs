@@ -11,7 +11,7 @@ pub(crate) mod sorted;
 pub mod table;
 
 pub use added::Added;
-pub use kept::{AttemptRecord, ResultRecord, ResultsRecord, result_of};
+pub use kept::{AttemptRecord, LogRecord, ResultRecord, ResultsRecord, result_of};
 pub use key::{
     KeptTable, audit_key, document_key, is_photo_list, kept_job, kept_prefix, kept_task, photos_key,
     result_key,

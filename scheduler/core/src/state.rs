@@ -17,6 +17,7 @@ use crate::version::Build;
 mod check;
 pub(crate) mod cluster;
 pub(crate) mod fleet;
+mod number;
 mod packs;
 mod records;
 pub(crate) mod sums;
@@ -72,54 +73,11 @@ pub use packs::{PACK_FORMAT, PacksUnfit};
 pub use work::documents::{self, Document};
 pub use work::jobs::{Job, Phase};
 pub use work::past;
+pub use work::recognisers;
 pub use work::runs::{Run, RunKey};
 pub use work::uploads;
 pub use work::visits;
 pub use work::workers::{SessionState, Worker};
-
-/// Table numbers: the first byte of the keys of a table's records on disk. A number is never reused for another table.
-mod number {
-    pub const META: u8 = 1;
-    pub const ENVIRONMENTS: u8 = 2;
-    pub const SPECS: u8 = 3;
-    pub const KEYS: u8 = 4;
-    pub const JOBS: u8 = 5;
-    pub const PAGES: u8 = 6;
-    pub const APPENDS: u8 = 7;
-    pub const RUNS: u8 = 8;
-    pub const RETRIES: u8 = 9;
-    pub const WORKERS: u8 = 10;
-    pub const REMAINS: u8 = 11;
-    pub const LAUNCHES: u8 = 12;
-    pub const MACHINES: u8 = 13;
-    pub const POOLS: u8 = 14;
-    pub const SPEND: u8 = 15;
-    pub const MEMBERS: u8 = 16;
-    pub const BUILDS: u8 = 17;
-    pub const CONTROL: u8 = 18;
-    pub const PROFILE: u8 = 19;
-    pub const MEASURES: u8 = 20;
-    pub const DECISIONS: u8 = 21;
-    pub const POLICIES: u8 = 22;
-    pub const HOLDERS: u8 = 23;
-    pub const SECRETS: u8 = 24;
-    pub const AUDIT: u8 = 25;
-    pub const DOCUMENTS: u8 = 26;
-    pub const UPLOADS: u8 = 27;
-    pub const IDS: u8 = 28;
-    pub const VISITS: u8 = 29;
-    pub const OUTAGES: u8 = 32;
-    pub const PLACES: u8 = 35;
-    pub const VISIT_PHOTOS: u8 = 39;
-    pub const UPLOAD_SETTINGS: u8 = 40;
-    pub const ROLLS: u8 = 45;
-    pub const GENERATIONS: u8 = 46;
-    pub const SERVER_LOAD: u8 = 50;
-    pub const PAST: u8 = 51;
-    pub const SIGN_OUTS: u8 = 52;
-    /// No table in memory: the records of past visits. They lie behind all others, and a start does not read them.
-    pub const PAST_RECORDS: u8 = 250;
-}
 
 /// The error for a state whose cluster version this build does not know.
 pub const NEWER: &str =
@@ -237,6 +195,10 @@ pub struct State {
     pub visits: Visits,
     /// The photos of visits that have the client's own ids, and each environment's settings for uploads.
     pub uploads: Uploads,
+    /// Pushed versions of recognisers, and what installed ones need.
+    pub recognisers: recognisers::Recognisers,
+    /// The jobs with results that stand for files of the file store.
+    pub(crate) answer_jobs: Table<(EnvId, JobId), ()>,
     /// Sums over the visits that are only on disk.
     pub past: past::Past,
     /// The places of photos that belong to environments, by their keys.
@@ -315,6 +277,13 @@ impl State {
             documents: Documents::new(number::DOCUMENTS, number::UPLOADS),
             visits: Visits::new(number::VISITS),
             uploads: Uploads::new(number::VISIT_PHOTOS, number::UPLOAD_SETTINGS),
+            recognisers: recognisers::Recognisers::new([
+                number::VERSIONS,
+                number::VERSION_CONTENTS,
+                number::CHOICES,
+                number::INSTALLED,
+            ]),
+            answer_jobs: Table::new(number::ANSWER_JOBS),
             past: past::Past::new(number::PAST),
             places: Table::new(number::PLACES),
             ids_from: Table::new(number::IDS),
@@ -489,6 +458,7 @@ impl State {
             Command::Upload(command) => self.upload_command(context, command),
             Command::Past(command) => self.past_command(command),
             Command::Sleep(change) => self.change_sleep(context, change),
+            Command::Recogniser(command) => self.recogniser_command(context, command),
         }
     }
 

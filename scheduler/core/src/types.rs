@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::records::Added;
+
 /// Position of an entry in the replicated log. The first entry has index 1, and 0 means "before the first entry".
 pub type Index = u64;
 /// The id of a log entry as users see it; see [`State::id_of`](crate::state::State::id_of). Later entries have greater
@@ -181,6 +183,16 @@ impl Resources {
         }
     }
 
+    /// `self`, with the values of `defaults` in place of zeros.
+    pub fn or(&self, defaults: &Resources) -> Resources {
+        let or = |own: u32, default: u32| if own == 0 { default } else { own };
+        Resources {
+            milli_cpu: or(self.milli_cpu, defaults.milli_cpu),
+            memory_mib: or(self.memory_mib, defaults.memory_mib),
+            gpus: or(self.gpus, defaults.gpus),
+        }
+    }
+
     /// `self` plus `other`.
     pub fn plus(&self, other: &Resources) -> Resources {
         Resources {
@@ -253,6 +265,37 @@ pub struct Recogniser {
     pub name: String,
     /// sha256 of the recogniser's manifest; empty for built-in recognisers.
     pub digest: Vec<u8>,
+    /// What its manifest says that one process needs.
+    #[serde(with = "Added::<16, 1>")]
+    pub resources: Resources,
+    /// How many photos one process takes at a time; 0 means 1.
+    #[serde(with = "Added::<16, 2>")]
+    pub concurrency: u32,
+}
+
+/// An architecture of processors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Arch {
+    /// Intel's and AMD's.
+    X86,
+    /// Such as Graviton.
+    Arm,
+}
+
+/// What a worker offers to pushed versions of recognisers, or what such a version needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Platform {
+    /// For a version, `None` means any.
+    pub arch: Option<Arch>,
+    /// The worker can run programs in a sandbox, or the version has a program.
+    pub sandbox: bool,
+}
+
+impl Platform {
+    /// True if a worker that offers this can run a version with these needs.
+    pub fn serves(self, needs: Platform) -> bool {
+        (self.sandbox || !needs.sandbox) && (needs.arch.is_none() || needs.arch == self.arch)
+    }
 }
 
 /// Formats a duration in µs for people: `850ms`, `4.2s`, `3m 5s`, `2h 7m`.

@@ -1,6 +1,8 @@
 //! Checks what clients and workers send before it is proposed to the log, so that `apply` need not repeat most of these
 //! checks.
 
+use rebound_proto::limits::PARAMETERS_BYTES_MAX;
+
 use crate::command::{Command, Deadline, Join, Open, SetQuota, TaskResults};
 use crate::limits::*;
 use crate::policy::BESIDE_MAX;
@@ -49,6 +51,9 @@ pub fn open(open: &Open, now: Time, repeated: bool) -> Result<(), CommandError> 
     }
     if open.spec.minute.is_some_and(|minute| minute > BESIDE_MAX) {
         return Err(invalid("spec.minute_usd", "is more than a million dollars"));
+    }
+    if open.spec.parameters.len() > PARAMETERS_BYTES_MAX {
+        return Err(too_many("spec.parameters", PARAMETERS_BYTES_MAX, "bytes"));
     }
     labels(&open.labels)?;
     photos(&open.photos)

@@ -86,9 +86,12 @@ pub const SUPERVISION: u16 = 13;
 pub const SIGN_OUT: u16 = 14;
 /// From this version on, work goes on while a part of the cloud stays broken, and the photos of visits go first.
 pub const HEALTH: u16 = 15;
+/// From this version on, recognisers can be pushed ([`crate::state::recognisers`]), jobs have parameters, and attempts
+/// have logs and name their recogniser's version.
+pub const PUSH: u16 = 16;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 16;
+pub const NEXT: u16 = 17;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

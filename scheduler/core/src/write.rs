@@ -12,6 +12,7 @@ use crate::state::cluster::members::Founder;
 use crate::state::cluster::rolls::RollCommand;
 use crate::state::cluster::settings::Setting;
 use crate::state::work::jobs::Phase;
+use crate::state::work::recognisers::RecogniserCommand;
 use crate::state::work::uploads::UploadCommand;
 use crate::state::work::visits::VisitCommand;
 use crate::types::{EntryId, Index, JobId, Pool, ReplicaId, Time, TraceId, WorkerId};
@@ -228,6 +229,9 @@ impl_write!(
 impl_write!(RollCommand, |command| Request::Command(ClientCommand(Box::new(
     Command::Roll(Box::new(command))
 ))));
+impl_write!(RecogniserCommand, |command| Request::Command(ClientCommand(
+    Box::new(Command::Recogniser(Box::new(command)))
+)));
 impl_write!(UploadCommand, |command| Request::Command(ClientCommand(
     Box::new(Command::Upload(command))
 )));

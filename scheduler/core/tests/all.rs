@@ -20,6 +20,7 @@ mod places;
 mod pools;
 mod properties;
 mod ready;
+mod recognisers;
 mod recover;
 mod script;
 mod scripts;

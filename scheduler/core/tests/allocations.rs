@@ -193,9 +193,12 @@ fn join(photos: u64) -> Request {
             recognisers: vec![Recogniser {
                 name: "noop".into(),
                 digest: Vec::new(),
+                concurrency: 0,
+                resources: Default::default(),
             }],
             version: String::new(),
             up: 0,
+            platform: None,
         }),
         session: None,
     }
@@ -245,6 +248,8 @@ fn reports(runs: &[DesiredRun], photos: u64) -> [Vec<TaskResults>; 2] {
                 fence: run.fence,
                 cause: None,
                 rows: builder.finish(),
+                logs: Vec::new(),
+                version: None,
             }));
         }
         reports

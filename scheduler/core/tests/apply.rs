@@ -43,9 +43,12 @@ fn join() -> Command {
         recognisers: vec![Recogniser {
             name: "noop".into(),
             digest: Vec::new(),
+            concurrency: 0,
+            resources: Default::default(),
         }],
         version: "1".into(),
         up: 0,
+        platform: None,
     }))
 }
 
@@ -168,6 +171,8 @@ fn results_that_come_late_are_late_before_anybody_says_so() {
             fence: Fence(3),
             cause: None,
             rows: builder.finish(),
+            logs: Vec::new(),
+            version: None,
         }];
         Command::RecordResults {
             worker: WorkerId(1),
@@ -206,6 +211,8 @@ fn a_retry_is_not_given_before_it_is_due_by_the_entries_clock() {
             fence: Fence(3),
             cause: Some(Cause::Recogniser),
             rows: why.finish(),
+            logs: Vec::new(),
+            version: None,
         }],
     };
     apply_at(&mut state, 5, failed);

@@ -318,9 +318,12 @@ impl Run {
                     recognisers: vec![Recogniser {
                         name: "noop".into(),
                         digest: Vec::new(),
+                        concurrency: 0,
+                        resources: Default::default(),
                     }],
                     version: "1".into(),
                     up: 0,
+                    platform: None,
                 }))
             }
             Step::Work { machine } => return self.work(*machine),
@@ -345,6 +348,8 @@ impl Run {
                     fence: run.fence,
                     cause: None,
                     rows: Rows::one(row),
+                    logs: Vec::new(),
+                    version: None,
                 };
                 Command::RecordResults {
                     worker,

@@ -307,6 +307,7 @@ pub fn join(adjust: impl FnOnce(&mut Join)) -> Request {
         recognisers: vec![recogniser(4, 0)],
         version: String::new(),
         up: 0,
+        platform: None,
     };
     adjust(&mut join);
     Request::Hello {
@@ -319,6 +320,8 @@ fn recogniser(name: usize, digest: usize) -> Recogniser {
     Recogniser {
         name: "r".repeat(name),
         digest: vec![1; digest],
+        concurrency: 0,
+        resources: Default::default(),
     }
 }
 

@@ -16,7 +16,9 @@ use rebound_core::replica::{Answer, Input, Request};
 use rebound_core::state::ClosureReason;
 use rebound_core::state::DecisionKind;
 use rebound_core::state::Started;
+use rebound_core::state::recognisers::{NewVersion, RecogniserCommand};
 use rebound_core::types::*;
+use rebound_core::write::Write as _;
 
 use crate::stage::{EPOCH, Stage};
 
@@ -454,4 +456,27 @@ fn a_list_of_some_zones_says_nothing_about_the_machines_of_the_others() {
         }
     }
     assert_eq!(asked, [InstanceId("i-unreachable".into())]);
+}
+
+#[test]
+fn a_trial_buys_one_machine_of_its_architecture_and_the_photos_behind_it_buy_none() {
+    for (arch, expected) in [(Arch::X86, vec![1]), (Arch::Arm, vec![])] {
+        let mut harness = Harness::new();
+        harness.steer(Mode::Act);
+        let new = NewVersion {
+            name: "shelf".into(),
+            platform: Platform {
+                arch: Some(arch),
+                sandbox: true,
+            },
+            ..NewVersion::default()
+        };
+        harness.ask(RecogniserCommand::Push(new).into_request());
+        harness.submit(2_000);
+        let machines = harness.pass(5).0.into_iter().map(|(_, call)| match call {
+            CloudCall::Launch { wanted, .. } => wanted.count,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(Vec::from_iter(machines), expected, "{arch:?}");
+    }
 }

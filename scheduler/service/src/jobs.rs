@@ -43,6 +43,11 @@ pub async fn open_job(
     trace: Option<TraceId>,
     mut open: Open,
 ) -> Result<Opened, NodeError> {
+    let parameters = &open.spec.parameters;
+    if !parameters.is_empty() && serde_json::from_str::<serde_json::Map<_, _>>(parameters).is_err() {
+        let (field, why) = ("spec.parameters", "must be a JSON object".to_owned());
+        return Err(CommandError::Invalid { field, why }.into());
+    }
     if label(&open.labels, VISIT_LABEL).is_some() {
         open.labels.retain(|(key, value)| {
             let dates_visit = key == DATE_LABEL || key == TODAY_LABEL;
@@ -268,8 +273,12 @@ async fn task(
         uri,
         record,
         attempts,
+        logs,
     } = service.load(call, request.timeout_us, query).await?;
     let mut reply = client::task(&view, call.uri(uri), record, attempts);
+    if request.with_logs {
+        reply.logs = logs.into_iter().map(client::log).collect();
+    }
     let attempts = reply.attempts_made.iter_mut().map(|one| &mut one.given);
     let result = reply.result.iter_mut().map(|one| &mut one.given);
     for fence in attempts.chain(result).chain([&mut reply.given]) {

@@ -4,7 +4,7 @@ use crate::authz::{Rule, SIGNED_IN};
 use crate::context::CallContext;
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
-use crate::{access, fleet, jobs, operator, peers};
+use crate::{access, fleet, jobs, operator, peers, recognisers};
 
 /// Streams and file copies that a door serves itself, because they belong to the node or a driver.
 const SERVED_BY_DOORS: &[(&str, Rule)] = &[
@@ -41,6 +41,8 @@ pub fn rules() -> impl Iterator<Item = (&'static str, Rule)> {
         operator::Operator::RULES,
         access::Access::RULES,
         peers::Peers::RULES,
+        recognisers::Recognisers::RULES,
+        recognisers::WorkerVersions::RULES,
         SERVED_BY_DOORS,
     ];
     groups.into_iter().flatten().copied()

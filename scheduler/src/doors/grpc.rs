@@ -93,6 +93,12 @@ pub(super) fn client_routes(agents: &AgentStreams, limits: &ConnLimits) -> Route
         ))
         .add_service(for_clients!(fleet::FleetServer<_>, request, answer, limits))
         .add_service(for_clients!(operator::OperatorServer<_>, request, answer, limits))
+        .add_service(for_clients!(
+            v1::recognisers_server::RecognisersServer<_>,
+            part,
+            answer,
+            uploads
+        ))
         .add_service(for_clients!(files::FilesServer<_>, part, answer, uploads))
         .add_service(for_clients!(
             v1::uploads_server::UploadsServer<_>,

@@ -357,6 +357,10 @@ impl FileStore for Files {
         Ok(parts.inspect_err(if_damaged).boxed())
     }
 
+    async fn url(&self, name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError> {
+        self.holders()[0].url(name).await
+    }
+
     async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError> {
         self.fewer_than(1, environment, digests).await
     }

@@ -1,7 +1,6 @@
 //! Carries out the output of a replica's call, in the order that [`Output`] requires.
 
 use rebound_core::cloud::CloudCall;
-use rebound_core::event::Fact;
 use rebound_core::leader::recording::{self, Record, ScalingRound};
 use rebound_core::plan::Observation;
 use rebound_core::records::Joined;
@@ -24,11 +23,6 @@ const PLAN_AT_ONCE: usize = 256;
 /// A received snapshot that has just been offered to the replica, and the channel that reports whether the snapshot
 /// will be installed.
 pub(super) type OfferedSnapshot = (StagedSnapshot, oneshot::Sender<bool>);
-
-/// True if this fact says that the cluster has moved to a newer version.
-fn raises_version(fact: &Fact) -> bool {
-    matches!(fact, Fact::Began { .. } | Fact::Upgraded { .. })
-}
 
 impl Node {
     pub(super) async fn dispatch(&mut self, out: Output, snapshot: Option<OfferedSnapshot>) {
@@ -59,7 +53,7 @@ impl Node {
         self.peers.send(send);
         self.persist(persist, snapshot).await;
         let leads = self.status.borrow().status.role == RaftRole::Leader;
-        if events.iter().any(|event| raises_version(&event.fact)) {
+        if events.iter().any(|event| event.fact.raises_version()) {
             // Agents learn how long results may be, and in which form, only from the welcome message. A newer cluster
             // version may allow more, so make all agents reconnect. Their work goes on meanwhile.
             self.disconnect_all();

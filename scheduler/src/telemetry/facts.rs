@@ -148,6 +148,7 @@ fn count(fact: &Fact) {
         | Fact::UserRevoked { .. }
         | Fact::SecretAdded { .. }
         | Fact::SecretUsed { .. }
+        | Fact::Version { .. }
         | Fact::Restored { .. } => {}
     }
 }
@@ -175,6 +176,9 @@ fn log(event: &Event) {
         Fact::ClockAccepted { by } => tracing::warn!(index, by_us = by, "clock set forward"),
         Fact::EnvironmentSleeps { .. } | Fact::Closing { .. } => {
             tracing::info!(index, change = sentence(event), "sleep changes")
+        }
+        Fact::Version { recogniser, change } => {
+            tracing::info!(index, %recogniser, change, "a pushed version changes")
         }
         Fact::SettingChanged { name, value } => tracing::warn!(index, name, value, "setting changed"),
         Fact::MemberAdded { .. }

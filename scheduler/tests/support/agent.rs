@@ -149,6 +149,8 @@ pub fn hello(session: &(String, u64)) -> v1::Hello {
         recognisers: vec![v1::RecogniserRef {
             name: "noop".into(),
             digest: Bytes::new(),
+            concurrency: 0,
+            resources: None,
         }],
         version: "test".into(),
         ..v1::Hello::default()

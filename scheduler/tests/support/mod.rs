@@ -382,6 +382,7 @@ impl Cluster {
             timeout_us: 0,
             job: *job,
             task: result.task,
+            with_logs: false,
         };
         let task = jobs.task(task).await.unwrap().into_inner();
         assert_eq!(

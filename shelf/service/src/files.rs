@@ -6,27 +6,20 @@ use rebound_core::state::visits::CATALOGUE;
 use rebound_proto::v1;
 use rebound_service::authz::{READ, READ_REPORT, Rule, SUBMIT};
 use rebound_service::backend::{DIGESTS_MAX, FileError, Name, Parts};
-use rebound_service::{ApiError, CallContext, ErrorCode, Principal, calls};
-use rebound_tls::Who;
+pub use rebound_service::files::Upload;
+use rebound_service::files::proven;
+use rebound_service::{ApiError, CallContext, calls};
 
 use crate::galleries::{GalleryError, unclaimed};
 use crate::service::ShelfService;
 use crate::uploads::{may_cut, photo_for_worker};
 
+mod answers;
 mod fates;
 mod usage;
 
 /// Maximum number of galleries in a list.
 const GALLERIES_LISTED: usize = 16;
-
-/// A file that a client or a worker sends.
-pub struct Upload {
-    /// The sha256 of the content.
-    pub digest: String,
-    /// The photos that a worker holds. They say to which environment the file belongs.
-    pub claim: Option<v1::Claim>,
-    pub content: Parts,
-}
 
 calls! {
     /// The calls of clients about files.
@@ -160,7 +153,13 @@ async fn photo(
     call: &CallContext,
     request: v1::WorkerPhotoRequest,
 ) -> Result<Parts, ApiError> {
-    photo_for_worker(service, proven(call, request.claim.as_ref())?, &request.uri).await
+    photo_for_worker(
+        service,
+        proven(call, request.claim.as_ref())?,
+        &request.uri,
+        request.task,
+    )
+    .await
 }
 
 /// The file with this digest in the environment whose files the calling worker may use.
@@ -172,20 +171,6 @@ async fn claimed(
 ) -> Result<Name, ApiError> {
     let environment = service.galleries.environment(proven(call, claim)?).await;
     Ok(Name::new(&environment.map_err(unclaimed)?, digest.parse()?)?)
-}
-
-/// The claim, if it names the worker that the caller's certificate names.
-fn proven<'a>(call: &CallContext, claim: Option<&'a v1::Claim>) -> Result<&'a v1::Claim, ApiError> {
-    let claim = claim.ok_or_else(|| ApiError::new(ErrorCode::InvalidArgument, "claim: must be set"))?;
-    match call.principal() {
-        Principal::Holder(Who::Worker(machine)) if *machine != claim.worker => {
-            Err(ApiError::denied(format!(
-                "claim: this is the certificate of machine {machine:?}, not of {:?}",
-                claim.worker
-            )))
-        }
-        _ => Ok(claim),
-    }
 }
 
 /// Keeps a rep and a guest to the pictures of the newest catalogue: other files may show the photos of others.

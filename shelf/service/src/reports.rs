@@ -10,11 +10,11 @@ use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::{
     REPLACES_LABEL, REPORT, SCENE_LABEL, Summary, VisitCommand, VisitRef, VisitState, label,
 };
-use rebound_core::version::SUPERVISION;
+use rebound_core::version::{PUSH, SUPERVISION};
 use rebound_service::backend::NodeError;
 use rebound_service::documents::{DocumentStore, LEVEL, unless_damaged};
 use rebound_shelf::report::{Basis, Report};
-use rebound_shelf::visit::{SceneKind, Visit};
+use rebound_shelf::visit::{Outcome, SceneKind, Visit};
 use serde::{Deserialize, Serialize};
 
 use crate::answers::{Said, all_answers};
@@ -22,7 +22,7 @@ use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
 use crate::lessons;
 use crate::pictures::Pictures;
-use crate::results::{photos_of, with_outcome};
+use crate::results::{photos_of, recognisers, with_outcome};
 use crate::revisions::{Made, Revisions, unpack};
 use crate::threads::Threads;
 
@@ -215,6 +215,7 @@ impl Reports {
             store: index.catalogue().store_number(&record.store).to_owned(),
             day: record.date,
             photos: Vec::new(),
+            recognisers: Vec::new(),
             closed: state.is_finished(),
             partial: state == VisitState::Partial || record.archived,
             replacements: view.jobs.iter().filter_map(replacement).collect(),
@@ -229,8 +230,16 @@ impl Reports {
             lessons: lessons?,
         };
         let (photos, ids) = (photos?, photos::PhotoIds::of(&view.jobs));
+        visit.recognisers = recognisers(&photos, &view.jobs);
+        let cluster_version = view.cluster_version;
         let compute = move || {
             visit.photos = photos.into_iter().map(with_outcome).collect();
+            // An older leader could not read a report with the warning about such results.
+            for photo in visit.photos.iter_mut().filter(|_| cluster_version < PUSH) {
+                if let Outcome::Unusable(why) = &photo.outcome {
+                    photo.outcome = Outcome::Failed(why.clone());
+                }
+            }
             let basis = Basis {
                 index: &index,
                 version: catalogue,

@@ -114,12 +114,26 @@ pub async fn whole_uri(
     }
 }
 
+/// The versions that have made these results, as `NAME@PREFIX`, sorted.
+pub fn recognisers(photos: &Photos, jobs: &[JobView]) -> Vec<String> {
+    let names = std::collections::BTreeMap::from_iter(jobs.iter().map(|job| (job.id.0, job.spec.name())));
+    let label = |(photo, result): &(Photo, Option<ResultRecord>)| {
+        let version = u32::from_be_bytes(result.as_ref()?.version?);
+        Some(format!("{}@{version:08x}", names.get(&photo.job)?))
+    };
+    std::collections::BTreeSet::from_iter(photos.iter().filter_map(label))
+        .into_iter()
+        .collect()
+}
+
 /// Gives a photo the outcome that its result says, if it has one.
 pub fn with_outcome((photo, result): (Photo, Option<ResultRecord>)) -> Photo {
     let Some(result) = result else { return photo };
     let output = result.output.plain();
     let outcome = match result.cause {
-        None => Recognised::parse(&output).map_or_else(|why| Outcome::Failed(why.to_string()), Outcome::Seen),
+        None => {
+            Recognised::parse(&output).map_or_else(|why| Outcome::Unusable(why.to_string()), Outcome::Seen)
+        }
         Some(_) => Outcome::Failed(String::from_utf8_lossy(&output).into_owned()),
     };
     Photo { outcome, ..photo }

@@ -20,7 +20,7 @@ impl Default for StripBudget {
 }
 
 /// A photo's faults, or why it has no usable result.
-pub(crate) type Verdict = Result<Vec<Fault>, String>;
+pub(crate) type Verdict = Result<Vec<Fault>, (Option<Fault>, String)>;
 
 /// The verdicts on photos, by their job and the revision of the catalogue.
 #[derive(Default)]

@@ -53,6 +53,7 @@ pub static TEXTS: Texts = Texts {
             "Planogram {planogram} seems to count shelves from the bottom, so it was not used. Shelf 1 must be the top one."
         ),
         Problem::Partial => "The visit was not closed, so photos may be lacking. Nothing is reported as missing.".into(),
+        Problem::UnusableResults { .. } => "The recognition has a fault, so not all photos count. Your photos are not the cause. Please tell the office.".into(),
         Problem::LatePhotos => "Photos that came after this visit's results were deleted are not in the report. Send them as a new visit.".into(),
         Problem::NoRules => {
             "The catalogue has no must-stock list, prices or planogram for this store and day, \

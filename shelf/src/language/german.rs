@@ -71,6 +71,7 @@ pub static TEXTS: Texts = Texts {
             "Planogramm {planogram} zählt die Böden wohl von unten und wurde nicht verwendet. Boden 1 muss der oberste sein."
         ),
         Problem::Partial => "Der Besuch wurde nicht abgeschlossen, vielleicht fehlen Fotos. Deshalb gilt kein Produkt als fehlend.".into(),
+        Problem::UnusableResults { .. } => "Die Erkennung hat einen Fehler, daher zählen nicht alle Fotos. An Ihren Fotos liegt es nicht. Bitte die Zentrale informieren.".into(),
         Problem::LatePhotos => "Fotos, die nach dem Löschen der Ergebnisse kamen, fehlen im Bericht. Bitte als neuen Besuch senden.".into(),
         Problem::NoRules => {
             "Der Katalog hat für diesen Markt und Tag weder Pflichtsortiment noch Preise oder Planogramm. \

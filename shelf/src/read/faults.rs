@@ -155,6 +155,10 @@ mod tests {
             }),
             []
         );
+        assert_eq!(
+            with(serde_json::from_str(r#"{"width": 1600, "height": 1200}"#).unwrap()),
+            []
+        );
         assert_eq!(faults_of(&Recognised::default()), [Fault::NoShelf]);
         let poster = Object {
             class: Object::DISPLAY.into(),

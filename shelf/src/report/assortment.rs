@@ -168,7 +168,7 @@ impl Report {
 
     /// The own products whose places were photographed. None until the visit has ended.
     fn sought<'a>(&self, index: &'a Index) -> impl Iterator<Item = &'a str> {
-        let has_ended = self.complete || self.is_partial();
+        let has_ended = self.complete || self.is_partial() || (self.revision > 0 && self.photos.failed > 0);
         let categories = self.shares.iter().map(|share| share.category.as_str());
         let categories: BTreeSet<&str> = categories.filter(|name| has_ended && !name.is_empty()).collect();
         let sought = index

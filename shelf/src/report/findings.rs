@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::catalogue::{self, Catalogue};
 use crate::shelf::{ItemRef, Shelf};
-use crate::visit::{Photo, SceneKind, Visit};
+use crate::visit::{Outcome, Photo, SceneKind, Visit};
 
 use super::actions::{actions, corrections};
 use super::corrections::{apply, recall};
@@ -37,7 +37,9 @@ impl Report {
     ) -> Report {
         let (catalogue, texts) = (basis.index.catalogue(), basis.language.texts());
         let counts = Photos::new(photos, visit.photos.len());
-        let complete = visit.closed && !visit.partial && counts.waiting == 0;
+        let is_unusable = |(_, photo): &(u32, &&Photo)| matches!(photo.outcome, Outcome::Unusable(_));
+        let unusable = Vec::from_iter((0..).zip(photos).filter(is_unusable).map(|(at, _)| at));
+        let complete = visit.closed && !visit.partial && counts.waiting == 0 && unusable.is_empty();
         let store = store(&visit.store, catalogue);
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
@@ -45,6 +47,12 @@ impl Report {
         let recognition = Recognition::new(photos, &shelves);
         recognition.withhold(&mut shelves);
         let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
+        if !unusable.is_empty() {
+            warnings.insert(
+                0,
+                Warning::new(Problem::UnusableResults { photos: unusable }, texts),
+            );
+        }
         if visit.partial {
             warnings.insert(0, Warning::new(Problem::Partial, texts));
         }
@@ -126,6 +134,7 @@ impl Report {
             revision: basis.revision,
             newer_answers: false,
             catalogue: basis.version,
+            recognisers: visit.recognisers.clone(),
             complete,
             all_checked: false,
             photos: counts,

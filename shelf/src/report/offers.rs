@@ -34,7 +34,7 @@ pub fn is_offer(photos: &[&Photo], photo: u32, tag: Area) -> bool {
 fn seen(photo: &Photo) -> Option<&Recognised> {
     match &photo.outcome {
         Outcome::Seen(seen) => Some(seen),
-        Outcome::Waiting | Outcome::Failed(_) => None,
+        Outcome::Waiting | Outcome::Failed(_) | Outcome::Unusable(_) => None,
     }
 }
 

@@ -27,7 +27,7 @@ pub fn distinct(photos: &[Photo]) -> Vec<&Photo> {
 /// that same result, chooses the first of them, so that sending a photo again changes nothing.
 fn latest<'a>(same: &[&'a Photo]) -> Option<&'a Photo> {
     let latest = same.iter().max_by_key(|photo| match photo.outcome {
-        Outcome::Failed(_) => 0,
+        Outcome::Failed(_) | Outcome::Unusable(_) => 0,
         Outcome::Waiting => 1,
         Outcome::Seen(_) => 2,
     })?;

@@ -42,6 +42,8 @@ pub enum Problem {
     Partial,
     /// Photos came when the results of the earlier ones were deleted. They are not in the report.
     LatePhotos,
+    /// The recogniser's results for these photos have a wrong shape. The report calls nothing missing.
+    UnusableResults { photos: Vec<u32> },
 }
 
 impl Warning {

@@ -263,6 +263,8 @@ impl SimWorker {
                 fence,
                 cause: None,
                 rows: RowsBuilder::default().finish(),
+                logs: Vec::new(),
+                version: None,
             };
             results.push((report, builder));
         }
@@ -298,6 +300,7 @@ impl SimWorker {
                     .map(|(spec, mean)| (*spec, mean.us() / self.rate))
                     .collect(),
                 running: BTreeMap::new(),
+                parallel: Default::default(),
             },
             cursors,
             at_risk: false,

@@ -121,6 +121,8 @@ impl Agent {
             recognisers: vec![v1::RecogniserRef {
                 name: self.recogniser.into(),
                 digest: Default::default(),
+                concurrency: 0,
+                resources: None,
             }],
             version: "sim".into(),
             spool_max_results: self.spool_max as usize,
@@ -128,6 +130,10 @@ impl Agent {
             notice_margin_us: rebound_agent::machine::limits::NOTICE_MARGIN_US,
             up_us: 0,
             identity: None,
+            platform: Some(v1::Platform {
+                arch: v1::Arch::X8664.into(),
+                sandbox: true,
+            }),
         };
         let spooled = self.spool.values().cloned().collect();
         let machine = Machine::new(config, spooled);

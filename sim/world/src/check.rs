@@ -28,6 +28,7 @@ use crate::disk::{Disk, Image};
 pub mod fresh;
 pub mod leases;
 pub mod quorums;
+pub mod recognisers;
 pub mod records;
 pub mod replay;
 pub mod rolls;

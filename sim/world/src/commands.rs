@@ -5,6 +5,7 @@ use std::borrow::Borrow;
 
 use rebound_core::command::Command;
 use rebound_core::state::past::PastCommand;
+use rebound_core::state::recognisers::RecogniserCommand;
 use rebound_core::state::rolls::RollCommand;
 use rebound_core::state::uploads::UploadCommand;
 use rebound_core::state::visits::VisitCommand;
@@ -41,4 +42,5 @@ counters! {
     Upload(UploadCommand: Delete Configure)
     Past(PastCommand: Retire Recall)
     Roll(RollCommand: Begin Step Generation Load)
+    Recogniser(RecogniserCommand: Push Use Delete)
 }

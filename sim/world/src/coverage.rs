@@ -206,6 +206,9 @@ pub const BRANCHES: &[&str] = &[
     "uploads repeated",
     "uploads expired",
     "jobs held by a sleep",
+    "versions paused",
+    "trials failed",
+    "results of pushed versions",
 ];
 
 /// The counters of everything that must happen in a run of many seeds.

@@ -48,6 +48,7 @@ mod lookups;
 mod members;
 mod outdated_plans;
 mod persist;
+mod pushes;
 mod readers;
 mod reports;
 mod rolls;

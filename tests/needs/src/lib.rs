@@ -48,7 +48,9 @@ needs! {
     OPENSSL: "openssl", "install the package openssl";
     PYTHON: "python", "run `deploy/setup.sh python`";
     QEMU: "qemu", "run `make test-arm` or `make test-boot` as root";
+    SANDBOX: "sandbox", "install the package bubblewrap, and allow user namespaces";
     SEAWEEDFS: "seaweedfs", "run `deploy/setup.sh s3`";
+    SKOPEO: "skopeo", "install the package skopeo";
     SYSTEMD: "systemd", "install a systemd-analyze that has --offline";
     TERRAFORM: "terraform", "run `deploy/setup.sh terraform`";
     ZSTD: "zstd", "install the package zstd";

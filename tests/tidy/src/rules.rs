@@ -99,7 +99,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound",
-        "api aws client console core dev ec2 insight memory pictures pricer proto scheduler shelf text",
+        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer proto scheduler shelf text",
     ),
     (
         "rebound-tests",

@@ -92,7 +92,7 @@ async fn fetch(machines: &Machines, run: &DesiredRun, uri: String) -> Option<Byt
     );
     let server = pick(machines.running())?;
     let parts = WorkerFiles(&server.shelf)
-        .photo(&call, v1::WorkerPhotoRequest { claim, uri })
+        .photo(&call, v1::WorkerPhotoRequest { claim, uri, task: 0 })
         .await;
     whole(parts.ok()?).await.ok()
 }
@@ -111,6 +111,8 @@ fn hello(session: Option<(ClusterId, WorkerId)>) -> Request {
         recognisers: vec![v1::RecogniserRef {
             name: "shelf".to_owned(),
             digest: Bytes::new(),
+            concurrency: 0,
+            resources: None,
         }],
         version: "simulated".to_owned(),
         ..Default::default()

@@ -11,7 +11,7 @@ import { texts } from "./texts.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Change } from "./outbox.js" */
-/** @typedef {{id: string, state: string, reason?: string, scene?: string | null, progress?: number, isOriginal?: boolean}} Photo */
+/** @typedef {{id: string, state: string, faults?: string[], reason?: string, scene?: string | null, progress?: number, isOriginal?: boolean}} Photo */
 
 /**
  * The photos that count, in the order in which they were taken: those on the server and those on their way.
@@ -36,14 +36,17 @@ export function currentPhotos(known, changes) {
     .sort((one, other) => (one.id < other.id ? -1 : 1));
 }
 
-/** @param {Photo} photo */
-export function isBad({ state }) {
-  return state === "retake" || state === "failed";
+/**
+ * True if the rep should take the photo again. One that has failed without a fault is the recogniser's problem.
+ * @param {Photo} photo
+ */
+export function isBad({ state, faults }) {
+  return state === "retake" || (state === "failed" && Boolean(faults?.length));
 }
 
 /** @param {Photo} photo */
 export function isSettled(photo) {
-  return isBad(photo) || photo.state === "good" || photo.state === "archived";
+  return ["retake", "failed", "good", "archived"].includes(photo.state);
 }
 
 /**

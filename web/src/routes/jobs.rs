@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use axum::response::Response;
-use futures_util::StreamExt as _;
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{once, try_unfold};
-use http::StatusCode;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use http::{StatusCode, header};
 use rebound_api::jobs::{ResultView, is_ended};
 use rebound_proto::limits::{LIST_MAX, RESULTS_PAGE_MAX};
-use rebound_proto::v1;
+use rebound_proto::{answer_file, v1};
 use serde::Deserialize;
 use tokio::time::Instant;
 use utoipa::IntoParams;
@@ -34,6 +35,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(cancel_job))
         .routes(routes!(list_job_results))
         .routes(routes!(get_job_task))
+        .routes(routes!(get_job_answer))
         .routes(routes!(watch_job))
 }
 
@@ -167,9 +169,39 @@ async fn get_job_task(caller: Caller, Path((id, task)): Path<(String, u64)>) -> 
             timeout_us,
             job,
             task,
+            with_logs: true,
         })
         .await?;
     Ok(Json(reply.into_inner().into()))
+}
+
+/// Downloads the large or binary answer for one photo of a job.
+#[utoipa::path(get, path = "/v1/jobs/{id}/tasks/{task}/answer", tag = "jobs",
+    params(("id" = String, Path), ("task" = u64, Path, description = "The photo's place in the job, from 0.")),
+    responses((status = 200, description = "The file that the result's `answer_file` names.", content(("application/octet-stream")))))]
+async fn get_job_answer(caller: Caller, Path((id, task)): Path<(String, u64)>) -> Result<Response, Problem> {
+    let request = v1::TaskRequest {
+        job: job_id(&id)?,
+        task,
+        ..Default::default()
+    };
+    let result = caller.jobs().task(request).await?.into_inner().result;
+    let digest = result.and_then(|result| answer_file(&result.output).map(str::to_owned));
+    let digest = digest.ok_or_else(|| Problem::not_found("this photo has no answer in a file"))?;
+    let parts = caller
+        .files()
+        .get(v1::GetFileRequest { digest, claim: None })
+        .await?;
+    // A browser must never show it as a page, whatever the recogniser calls it.
+    let headers = [
+        (header::CONTENT_TYPE, "application/octet-stream"),
+        (header::CONTENT_DISPOSITION, "attachment"),
+    ];
+    Ok((
+        headers,
+        Body::from_stream(parts.into_inner().map_ok(|part| part.content)),
+    )
+        .into_response())
 }
 
 /// Follows a job until it has ended.

@@ -27,7 +27,7 @@ pub(super) fn check(file: &Path, dir: &Path, document: &Document) -> Result<Sett
         .canonicalize()
         .ok()
         .and_then(|dir| Some(dir.file_name()?.to_string_lossy().into_owned()));
-    if folder.as_ref().is_some_and(|folder| *folder != document.name) {
+    if document.package.is_none() && folder.as_ref().is_some_and(|folder| *folder != document.name) {
         let problem = format!(
             "{:?} is not the folder's name {:?}",
             document.name,
@@ -37,12 +37,12 @@ pub(super) fn check(file: &Path, dir: &Path, document: &Document) -> Result<Sett
     }
     check_limits(file, document)?;
     check_files(file, &document.files)?;
+    super::program::check_secrets(file, &document.secrets)?;
     check_settings(file, document)
 }
 
 fn check_limits(file: &Path, document: &Document) -> Result<(), ManifestError> {
     let limits = &document.limits;
-    let resources = &document.resources;
     let ranges = [
         ("limits.max_photo_bytes", limits.max_photo_bytes, MAX_PHOTO_BYTES),
         ("limits.max_pixels", limits.max_pixels, MAX_PIXELS),
@@ -51,11 +51,10 @@ fn check_limits(file: &Path, document: &Document) -> Result<(), ManifestError> {
             limits.photo_timeout_ms,
             MAX_PHOTO_TIMEOUT_MS,
         ),
-        ("resources.milli_cpu", resources.milli_cpu.into(), u32::MAX.into()),
         (
-            "resources.memory_mib",
-            resources.memory_mib.into(),
-            u32::MAX.into(),
+            "limits.load_timeout_ms",
+            limits.load_timeout_ms.unwrap_or(1),
+            MAX_PHOTO_TIMEOUT_MS,
         ),
     ];
     for (field, value, max) in ranges {
@@ -112,6 +111,7 @@ fn check_settings(file: &Path, document: &Document) -> Result<Settings, Manifest
         detector,
         reader,
         command,
+        server,
         ..
     } = document.clone();
     let absent = |section: &str| {
@@ -130,6 +130,7 @@ fn check_settings(file: &Path, document: &Document) -> Result<Settings, Manifest
         ("detector", detector.is_some(), reads_words),
         ("reader", reader.is_some(), reads_words),
         ("command", command.is_some(), document.kind == Kind::Command),
+        ("server", server.is_some(), document.kind == Kind::Server),
     ];
     sections.retain(|(_, there, wanted)| *there && !*wanted);
     if let Some((section, ..)) = sections.first() {
@@ -174,8 +175,13 @@ fn check_settings(file: &Path, document: &Document) -> Result<Settings, Manifest
         }
         Kind::Command => {
             let settings = command.ok_or_else(|| absent("command"))?;
-            settings.check(file)?;
+            settings.check(file, document.package.is_some())?;
             Ok(Settings::Command(settings))
+        }
+        Kind::Server => {
+            let settings = server.unwrap_or_default();
+            settings.check(file, document.package.is_some())?;
+            Ok(Settings::Server(settings))
         }
         Kind::Noop => Ok(Settings::Noop),
     }

@@ -1,6 +1,6 @@
 //! Sections of a manifest that are specific to a kind of recogniser.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::Deserialize;
 
@@ -79,6 +79,23 @@ pub struct ClassifierSettings {
     pub scale: [f32; 3],
     /// Number of labels in a result, most probable first.
     pub top: usize,
+    /// True: the model's output has logits, which a softmax turns into probabilities.
+    #[serde(default)]
+    pub softmax: bool,
+    /// Where the crop begins if the centre lies between two pixels.
+    #[serde(default)]
+    pub crop_offset: CropOffset,
+}
+
+/// How the offset of a centred crop is rounded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CropOffset {
+    /// Down, as in TensorFlow and in Hugging Face's image processors.
+    #[default]
+    Down,
+    /// To the even number, as in torchvision and timm.
+    Torchvision,
 }
 
 impl ClassifierSettings {
@@ -318,42 +335,6 @@ impl ReaderSettings {
             MAX_INPUT_SIDE.into(),
         )?;
         fraction(file, "reader.min_confidence", self.min_confidence, 1.0)
-    }
-}
-
-/// The manifest's section `[command]`: a recogniser that runs any program. The program gets the photo's path as its
-/// last argument. It must print one JSON value, unless `silent` is set, and exit with status 0.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CommandSettings {
-    /// Absolute path of the program, followed by its first arguments. It runs in the recogniser's folder.
-    pub program: Vec<PathBuf>,
-    /// Limit of the program's address space, in MiB; absent: no limit.
-    pub max_memory_mib: Option<u64>,
-    /// True: the program's output is ignored, and exit status 0 means success, with the result `null`.
-    #[serde(default)]
-    pub silent: bool,
-}
-
-impl CommandSettings {
-    pub(super) fn check(&self, file: &Path) -> Result<(), ManifestError> {
-        let program = self.program.first();
-        if !program.is_some_and(|program| program.is_absolute()) {
-            let fix = "give the program's absolute path, then its arguments";
-            return Err(ManifestError::new(
-                file,
-                "command.program",
-                "names no program",
-                fix,
-            ));
-        }
-        in_range(
-            file,
-            "command.max_memory_mib",
-            self.max_memory_mib.unwrap_or(1),
-            1,
-            1 << 20,
-        )
     }
 }
 

@@ -49,6 +49,7 @@ fn a_recogniser_that_is_not_here_and_a_result_that_is_too_large_are_failures() {
         Input::Finished {
             task: key(2, 0, 10),
             outcome: Ok(at_limit),
+            notes: Default::default(),
         },
         &["spool 2/0@10 ok", "start 2/1@10 in 0", "report 2/0@10"],
     );
@@ -56,6 +57,7 @@ fn a_recogniser_that_is_not_here_and_a_result_that_is_too_large_are_failures() {
         Input::Finished {
             task: key(2, 1, 10),
             outcome: Ok(over),
+            notes: Default::default(),
         },
         &["spool 2/1@10 resulttoolarge"],
     );
@@ -113,6 +115,7 @@ fn photos_are_said_once_on_a_stream_and_kept_while_they_are_wanted() {
     let finished = |task| Input::Finished {
         task,
         outcome: outcome.clone(),
+        notes: Default::default(),
     };
     let actions = agent.machine.handle(now, finished(key(1, 0, 9)));
     let uri = |action: &Action| match action {
@@ -141,6 +144,7 @@ fn what_waits_together_is_taken_together() {
     let finished = (0..3).map(|task| Input::Finished {
         task: key(1, task, 9),
         outcome: Ok(Bytes::new()),
+        notes: Default::default(),
     });
     let actions = agent.machine.handle_all(now, finished);
     agent.machine.check();
@@ -212,11 +216,13 @@ fn results_may_be_as_long_as_the_cluster_says() {
         let fits = Input::Finished {
             task: key(1, 0, 9),
             outcome: long(limit),
+            notes: Default::default(),
         };
         agent.does(fits, &["spool 1/0@9 ok", "start 1/1@9 in 0", "report 1/0@9"]);
         let too_long = Input::Finished {
             task: key(1, 1, 9),
             outcome: long(limit + 1),
+            notes: Default::default(),
         };
         agent.does(too_long, &["spool 1/1@9 resulttoolarge"]);
     }
@@ -270,6 +276,7 @@ fn a_long_result_is_compressed_only_for_a_cluster_that_accepts_that() {
         agent.input(Input::Finished {
             task: key(1, 0, 9),
             outcome: Ok(output.clone()),
+            notes: Default::default(),
         });
         let attempt = &agent.machine.spooled_results().next().unwrap().attempt;
         let stored = if compressed {
@@ -304,4 +311,22 @@ fn a_run_that_overtakes_is_fetched_at_once_and_gets_the_next_slot() {
             "report 1/0@9"
         ]
     );
+}
+
+#[test]
+fn photos_of_a_server_share_a_slot_and_its_memory() {
+    let mut agent = Agent::joined(2);
+    let mut server = spec(2, "shelf", 0);
+    server.concurrency = 3;
+    server.resources.as_mut().unwrap().memory_mib = 3_000;
+    agent.input(desired(5, 10, vec![run(1, 0, 5, 9, 2)], vec![server]));
+    let starts = |actions: Vec<String>| {
+        Vec::from_iter(actions.into_iter().filter(|action| action.starts_with("start")))
+    };
+    let first = starts((0..4).flat_map(|task| agent.fetched(key(1, task, 9))).collect());
+    assert_eq!(
+        first,
+        ["start 1/0@9 in 0", "start 1/1@9 in 0", "start 1/2@9 in 0"]
+    );
+    assert_eq!(starts(agent.finished(key(1, 1, 9))), ["start 1/3@9 in 0"]);
 }

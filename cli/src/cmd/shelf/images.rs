@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use percent_encoding::percent_decode_str;
-use rebound_aws::Access;
 use rebound_aws::s3::{self, Buckets};
 use rebound_client::Client;
 use rebound_pictures::{Downloader, Upright, decode, jpeg, shrink};
@@ -30,8 +29,6 @@ const AT_ONCE: usize = 4;
 const S3_BYTES_MAX: u64 = 128 << 20;
 /// Time limit of one download from S3.
 const S3_TIME_MAX: Duration = Duration::from_secs(60);
-/// Where a bucket is looked for first, unless `AWS_REGION` names a region. S3 then names the right one.
-const S3_HOME: &str = "us-east-1";
 
 /// Reads photos by their URIs, with the rights of the person who runs the command.
 pub struct Photos<'a> {
@@ -42,14 +39,10 @@ pub struct Photos<'a> {
 
 impl Photos<'_> {
     pub fn new(client: &Client) -> Photos<'_> {
-        let home = std::env::var("AWS_REGION").unwrap_or_else(|_| S3_HOME.to_owned());
-        let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
-            .into_iter()
-            .find_map(|name| std::env::var(name).ok());
         Photos {
             client,
             web: Downloader::new().map_err(|why| why.to_string()),
-            buckets: Buckets::new(&home, Access { endpoint, keys: None }),
+            buckets: crate::spec::buckets(),
         }
     }
 

@@ -37,7 +37,7 @@ struct Text {
 pub fn read(args: &JobArgs) -> Result<JobFile, Failure> {
     let here =
         std::env::current_dir().map_err(|error| Failure::failed(format!("no current directory: {error}")))?;
-    let photos_max = if args.batch.is_some() {
+    let photos_max = if args.batch.is_some() || args.sources.iter().any(|source| spec::is_listing(source)) {
         SUBMIT_PHOTOS_MAX
     } else {
         photos_per_job()

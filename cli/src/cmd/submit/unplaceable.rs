@@ -25,9 +25,27 @@ pub async fn diagnose(client: &Client, recogniser: &str, submitted: &[Submitted]
     let first = submitted
         .iter()
         .find(|one| !one.placeable && !is_ended(one.state))?;
-    if let Ok(job) = client.get(first.job).await
-        && job.held_until_us > 0
-    {
+    let job = client.get(first.job).await.unwrap_or_default();
+    // Workers fetch a pushed version, so their list says nothing about it.
+    let label = job.spec.as_ref().map_or("", |spec| &spec.recogniser);
+    let is_pushed = match label.split_once('@') {
+        Some((name, _)) => client
+            .versions(name)
+            .await
+            .is_ok_and(|all| all.iter().any(|version| version.recogniser == label)),
+        None => false,
+    };
+    if is_pushed && job.held_until_us == 0 {
+        let why = Some(&*job.waiting_for)
+            .filter(|why| !why.is_empty())
+            .unwrap_or("no worker can run it yet");
+        return Some(Unplaceable {
+            is_offered: true,
+            nearest: None,
+            note: format!("Accepted for {}, but {}.", clean(label), clean(why)),
+        });
+    }
+    if job.held_until_us > 0 {
         return Some(Unplaceable {
             is_offered: true,
             nearest: None,
@@ -107,6 +125,8 @@ mod tests {
         let recogniser = |name: &&str| RecogniserRef {
             name: (*name).into(),
             digest: Vec::new().into(),
+            concurrency: 0,
+            resources: None,
         };
         Worker {
             state: state.into(),

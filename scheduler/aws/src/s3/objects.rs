@@ -1,5 +1,7 @@
 //! Uploads, downloads, lists and deletes objects that need not fit into memory.
 
+use std::ops::ControlFlow;
+
 use std::path::Path;
 use std::pin::Pin;
 
@@ -80,23 +82,41 @@ impl Buckets {
 
     /// All keys that begin with `prefix`, and sort before `end`. Later ones are not even requested.
     pub async fn keys(&self, bucket: &str, prefix: &str, end: &str) -> Result<Vec<String>, AwsError> {
-        let (mut keys, mut next) = (Vec::new(), None);
+        let mut keys: Vec<String> = Vec::new();
+        let take = |page| {
+            keys.extend(page);
+            match keys.last() {
+                Some(last) if last.as_str() >= end => ControlFlow::Break(()),
+                _ => ControlFlow::Continue(()),
+            }
+        };
+        self.each_page(bucket, prefix, take).await?;
+        keys.retain(|key| key.as_str() < end);
+        Ok(keys)
+    }
+
+    /// Gives the keys that begin with `prefix` to `take`, in order and up to 1 000 at a time, until it has enough.
+    pub async fn each_page(
+        &self,
+        bucket: &str,
+        prefix: &str,
+        mut take: impl FnMut(Vec<String>) -> ControlFlow<()>,
+    ) -> Result<(), AwsError> {
+        let mut next = None;
         loop {
             let request = |client: Client| {
                 let request = client.list_objects_v2().bucket(bucket).prefix(prefix);
                 request.set_continuation_token(next.clone()).send()
             };
             let page = self.send(bucket, request).await?;
-            keys.extend(
-                page.contents
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|object| object.key),
-            );
+            let keys = page
+                .contents
+                .into_iter()
+                .flatten()
+                .filter_map(|object| object.key);
             next = page.next_continuation_token;
-            if next.is_none() || keys.last().is_some_and(|last: &String| last.as_str() >= end) {
-                keys.retain(|key| key.as_str() < end);
-                return Ok(keys);
+            if take(keys.collect()).is_break() || next.is_none() {
+                return Ok(());
             }
         }
     }

@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rebound_proto::compression::decompress;
+use rebound_proto::limits::ATTEMPT_LOG_BYTES_MAX;
 use rebound_proto::v1;
 
-use super::{cause_in, pool_in, resources_in, resources_out};
+use super::{cause_in, platform_in, pool_in, resources_in, resources_out};
 use crate::command::{Join, TaskResults};
 use crate::event::Verdict;
 use crate::leader::Cursors;
 use crate::leader::pace::Pace;
 use crate::limits::{
-    DELAYED_JOBS_MAX, PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX, WORKER_HEARTBEAT,
+    CONCURRENCY_MAX, DELAYED_JOBS_MAX, PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX,
+    WORKER_HEARTBEAT,
 };
 use crate::records::photos::Joined;
 use crate::records::rows::{HEAD_BYTES_MAX, Row, RowsBuilder};
@@ -55,6 +57,8 @@ pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), 
         .map(|one| Recogniser {
             name: one.name.clone(),
             digest: one.digest.to_vec(),
+            resources: resources_in(one.resources.as_ref()),
+            concurrency: one.concurrency.min(CONCURRENCY_MAX),
         })
         .collect();
     let join = Join {
@@ -66,6 +70,7 @@ pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), 
         recognisers,
         version: wire.version.clone(),
         up: wire.up_us,
+        platform: wire.platform.map(platform_in),
     };
     let session = (wire.worker != 0).then(|| (ClusterId(wire.cluster.clone()), WorkerId(wire.worker)));
     Ok((join, session))
@@ -135,6 +140,11 @@ fn pace(answer: u64, fetch: u64, paces: &[v1::Pace]) -> Pace {
         fetch: fetch.min(PACE_US_MAX),
         service: of(|one| one.service_us),
         running: of(|one| one.running_us),
+        parallel: paces
+            .iter()
+            .take(PACES_MAX)
+            .map(|pace| (SpecId(pace.spec), pace.parallel))
+            .collect(),
     }
 }
 
@@ -178,6 +188,9 @@ fn check_columns(run: &v1::ResultRun) -> Result<(), CommandError> {
     let columns = [run.output_bytes.len(), run.started_us.len(), run.took_us.len()];
     if columns != [count; 3] || !(run.causes.is_empty() || run.causes.len() == count) {
         return Err(invalid("has columns of different length"));
+    }
+    if ![0, count].contains(&run.logs.len()) || run.logs.iter().any(|log| log.len() > ATTEMPT_LOG_BYTES_MAX) {
+        return Err(invalid("has logs that do not fit"));
     }
     let mut causes = run.causes.iter().filter_map(|cause| cause_in(*cause));
     if let Some(cause) = causes.find(|cause| !cause.is_workers()) {
@@ -239,9 +252,12 @@ fn add_task_results(run: &v1::ResultRun, reports: &mut Vec<TaskResults>) {
         let goes_on = at + 1 < count && cause_at(at + 1) == cause_at(at);
         if !goes_on || builder.bytes() > REPORT_ROWS_BYTES {
             let rows = std::mem::replace(&mut builder, RowsBuilder::new(0, compressed)).finish();
+            let from = at + 1 - rows.len() as usize;
             reports.push(TaskResults {
                 job: JobId(run.job),
-                first: run.first + at as u64 - (rows.len() - 1),
+                first: run.first + from as u64,
+                version: run.version[..].try_into().ok(),
+                logs: run.logs.get(from..=at).unwrap_or_default().to_vec(),
                 fence: Fence(run.given),
                 cause: cause_in(cause_at(at)),
                 rows,
@@ -306,6 +322,13 @@ pub fn desired(
         recogniser: spec.recogniser.clone(),
         resources: Some(resources_out(&spec.resources)),
         photo_timeout_us: spec.photo_timeout,
+        parameters: spec.parameters.clone(),
+        version: spec
+            .pushed
+            .map(|pushed| pushed.version.to_vec().into())
+            .unwrap_or_default(),
+        concurrency: spec.concurrency,
+        trial: spec.pushed.is_some_and(|pushed| pushed.is_trial),
     });
     let specs = specs.collect();
     let cluster = cluster.0.clone();

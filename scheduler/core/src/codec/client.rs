@@ -1,17 +1,13 @@
 //! Messages between clients or operators and the cluster.
 
-use bytes::Bytes;
 use rebound_proto::v1;
 pub use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
 
-use super::{cause_out, pool_out, resources_in, resources_out};
+use super::{pool_out, resources_in, resources_out};
 use crate::command::{Deadline, Inherit, Open, Spec};
-use crate::event::Cause;
 use crate::leader::Outlook;
 use crate::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
-use crate::query::{JobFilter, JobView, MemberView, TaskView, WorkerStatus, WorkerView};
-use crate::records::StoredOutput;
-use crate::records::kept::{AttemptRecord, ResultRecord};
+use crate::query::{JobFilter, JobView, MemberView, WorkerStatus, WorkerView};
 use crate::records::photos::Photos;
 use crate::reply::{CommandError, RequestError};
 use crate::state::cluster::members::Role;
@@ -20,6 +16,10 @@ use crate::state::work::visits::{VISIT_LABEL, label};
 use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{MicroUsd, Time, TraceId, WorkerId, micros};
 use crate::write::Opened;
+
+mod tasks;
+
+pub use tasks::{log, result, task};
 
 /// Refuses a client whose protocol version this build does not speak.
 pub fn protocol(said: &str) -> Result<(), CommandError> {
@@ -77,7 +77,8 @@ pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandErr
             drop_late: spec.drop_late,
             region: spec.region,
             minute: spec.minute_micro_usd.map(MicroUsd),
-            held_until: None,
+            parameters: spec.parameters,
+            ..Spec::default()
         },
         photos: photos(&wire.photos),
         close: wire.close,
@@ -160,6 +161,7 @@ pub fn job(view: &JobView) -> v1::Job {
             drop_late: spec.drop_late,
             region: spec.region.clone(),
             minute_micro_usd: spec.minute.map(|usd| usd.0),
+            parameters: spec.parameters.clone(),
             deadline: job.deadline.map(|at| v1::job_spec::Deadline::DeadlineAtUs(at.0)),
         }),
         state: phase_out(job.phase).into(),
@@ -212,67 +214,6 @@ pub fn job_filter(wire: &v1::ListRequest) -> JobFilter {
     }
 }
 
-/// The protobuf message of a task's final result. Its output stays compressed only for a caller that accepts that.
-pub fn result(task: u64, uri: String, record: ResultRecord, accepts_compressed: bool) -> v1::TaskResult {
-    let (output, compressed_output) = match record.output {
-        StoredOutput::Compressed(frame) if accepts_compressed => (Bytes::new(), frame),
-        StoredOutput::Plain(output) => (output, Bytes::new()),
-        stored => (stored.plain(), Bytes::new()),
-    };
-    let outcome = if record.cause.is_none() {
-        v1::Outcome::Succeeded
-    } else {
-        v1::Outcome::Failed
-    };
-    v1::TaskResult {
-        task,
-        uri,
-        outcome: outcome.into(),
-        cause: cause_out(record.cause).into(),
-        output,
-        compressed_output,
-        given: record.fence.0,
-        worker: record.worker.0,
-        started_us: record.started.0,
-        ended_us: record.ended.0,
-        recorded_us: record.recorded.0,
-    }
-}
-
-/// The protobuf message with everything about one task.
-pub fn task(
-    view: &TaskView,
-    uri: String,
-    record: Option<ResultRecord>,
-    attempts: Vec<AttemptRecord>,
-) -> v1::TaskReply {
-    let attempts = attempts.into_iter().map(|attempt| v1::Attempt {
-        given: attempt.fence.0,
-        worker: attempt.worker.0,
-        cause: cause_out(Some(attempt.cause)).into(),
-        message: String::from_utf8_lossy(&attempt.message).into_owned(),
-        ended_us: attempt.at.0,
-    });
-    // The counts of attempts in `view` leave out the attempt that ended the task. If it did not succeed, count it here.
-    let last = record.as_ref().and_then(|record| record.cause);
-    let (lost, failed) = last.map_or((0, 0), |cause| if cause.is_loss() { (1, 0) } else { (0, 1) });
-    let died = u32::from(last.is_some_and(|cause| cause.is_death() || cause == Cause::Quarantined));
-    v1::TaskReply {
-        job: view.job.0,
-        task: view.task,
-        uri: uri.clone(),
-        state: view.state.to_string(),
-        given: view.assignment.map_or(0, |(fence, _)| fence.0),
-        worker: view.assignment.map_or(0, |(_, worker)| worker.0),
-        attempts: view.attempts + failed,
-        losses: view.losses + lost,
-        not_before_us: time_out(view.not_before),
-        result: record.map(|record| result(view.task, uri, record, false)),
-        attempts_made: attempts.collect(),
-        deaths: view.deaths + died,
-    }
-}
-
 /// The protobuf message of a worker that was read.
 pub fn worker_view(view: &WorkerView) -> v1::Worker {
     let unhealthy = view.failing.as_ref().map(|(name, count)| {
@@ -309,6 +250,9 @@ pub fn worker(
         .map(|recogniser| v1::RecogniserRef {
             name: recogniser.name.clone(),
             digest: recogniser.digest.clone().into(),
+            resources: (recogniser.resources != Default::default())
+                .then(|| resources_out(&recogniser.resources)),
+            concurrency: recogniser.concurrency,
         });
     v1::Worker {
         id: id.0,
@@ -330,6 +274,7 @@ pub fn worker(
         version: worker.join.version.clone(),
         at_risk: status.is_some_and(|status| status.at_risk),
         unhealthy,
+        platform: worker.join.platform.map(super::platform_out),
     }
 }
 
@@ -451,7 +396,11 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::event::Cause;
+    use crate::query::TaskView;
+    use crate::records::{ResultRecord, StoredOutput};
     use crate::types::JobId;
+    use bytes::Bytes;
 
     fn request() -> v1::OpenRequest {
         v1::OpenRequest {
@@ -502,6 +451,7 @@ mod tests {
                 ended: Time(2),
                 recorded: Time(3),
                 output: StoredOutput::Plain(Bytes::new()),
+                version: Default::default(),
             };
             let reply = task(&view, String::new(), Some(record), Vec::new());
             (reply.attempts, reply.losses, reply.deaths)

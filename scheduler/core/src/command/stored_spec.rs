@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Spec;
+use super::{Pushed, Spec};
 use crate::records::Added;
 use crate::types::{MicroUsd, Resources, Time};
 
@@ -18,6 +18,12 @@ pub(super) struct StoredSpec {
     region: String,
     #[serde(default, with = "Added::<10, 76>")]
     held_until: Option<Time>,
+    #[serde(default, with = "Added::<16, 6>")]
+    parameters: String,
+    #[serde(default, with = "Added::<16, 7>")]
+    concurrency: u32,
+    #[serde(default, with = "Added::<16, 8>")]
+    pushed: Option<Pushed>,
 }
 
 /// Encodes two fields of a spec together: `drop_late` and `minute`. The first two variants are encoded like the `bool`
@@ -46,6 +52,9 @@ impl From<Spec> for StoredSpec {
             },
             region: spec.region,
             held_until: spec.held_until,
+            parameters: spec.parameters,
+            concurrency: spec.concurrency,
+            pushed: spec.pushed,
         }
     }
 }
@@ -66,6 +75,9 @@ impl From<StoredSpec> for Spec {
             drop_late,
             region: stored.region,
             held_until: stored.held_until,
+            parameters: stored.parameters,
+            concurrency: stored.concurrency,
+            pushed: stored.pushed,
             minute,
         }
     }

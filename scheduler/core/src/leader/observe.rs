@@ -17,6 +17,7 @@ use crate::types::{EnvId, JobId, Resources, SpecId, Time, WorkerId};
 pub mod fleet;
 pub mod tails;
 mod urgent;
+mod versions;
 
 use tails::{Cursors, LoadedWorker};
 
@@ -53,7 +54,7 @@ impl WorkerInfo<'_> {
                 let count = in_run.min(*left).min(CREDIT_TASKS_MAX - sum);
                 *left -= count;
                 sum += count;
-                resources = resources.plus(&spec.resources.times(count));
+                resources = resources.plus(&spec.photo_resources().times(count));
             }
         }
         (sum, resources)
@@ -249,7 +250,7 @@ fn demand_coming(coming: &[Demand], room: &BTreeMap<SpecId, u64>, state: &State,
             .saturating_sub(shown);
         let count = one.count.min(left);
         if count > 0 {
-            seen.specs.insert(one.spec, record.resources);
+            seen.specs.insert(one.spec, record.photo_resources());
             seen.demand.push(Demand { count, ..one.clone() });
         }
     }
@@ -387,7 +388,7 @@ fn demand(
             }
             left -= pieces(state, (env, key.3), *spec, left, targets, &mut found);
         }
-        seen.specs.insert(*spec, record.resources);
+        seen.specs.insert(*spec, record.photo_resources());
     }
     found.retain(|(key, demand)| cuts.get(&demand.env).is_none_or(|cut| key < cut));
     found.sort_by_key(|(key, demand)| (*key, demand.first));

@@ -18,9 +18,33 @@ pub struct Pace {
     pub service: BTreeMap<SpecId, u64>,
     /// µs that the oldest photo now in a slot has spent there, by spec.
     pub running: BTreeMap<SpecId, u64>,
+    /// How many photos the worker works on at a time, for each spec for which that is not its number of slots.
+    pub parallel: BTreeMap<SpecId, u32>,
 }
 
 impl Pace {
+    /// Scales the times to those of a worker that has one photo in each of its slots, and is just as fast. A server may
+    /// take several photos in one slot, and the memory may not suffice for all slots.
+    pub fn for_slots(mut self, slots: u32) -> Pace {
+        self.parallel.retain(|_, parallel| ![0, slots].contains(parallel));
+        for (spec, parallel) in &self.parallel {
+            for us in [self.service.get_mut(spec), self.running.get_mut(spec)]
+                .into_iter()
+                .flatten()
+            {
+                *us = us.saturating_mul(slots.into()).div_ceil((*parallel).into());
+            }
+        }
+        self
+    }
+
+    /// How many photos of a spec keep a worker with so many slots fully busy.
+    pub fn fills(&self, spec: SpecId, slots: u32) -> u32 {
+        self.parallel.get(&spec).map_or(slots, |parallel| {
+            (*parallel).clamp(slots, CREDIT_TASKS_MAX.max(slots))
+        })
+    }
+
     /// µs that one photo of a spec takes in its slot; `None` if not measured.
     pub fn service(&self, spec: SpecId) -> Option<u64> {
         let measured = self.service.get(&spec).copied().filter(|us| *us > 0);
@@ -50,6 +74,7 @@ pub fn credit(policy: &PlacementLimits, slots: u32, pace: Option<&Pace>, spec: S
         let service = pace.service(spec)?;
         (pace.answer > 0).then(|| u64::from(slots) * pace.turnaround() / service)
     });
+    let slots = pace.map_or(slots, |pace| pace.fills(spec, slots));
     let max = slots
         .saturating_mul(policy.credit_max.max(1))
         .min(CREDIT_TASKS_MAX.max(slots));

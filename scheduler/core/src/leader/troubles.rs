@@ -9,6 +9,7 @@ use super::observe::fleet::unfit;
 use crate::event::{Cause, Event, Fact};
 use crate::plan::fleet::MINUTE;
 use crate::policy::Mode;
+use crate::state::recognisers::{Status, Version};
 use crate::state::{Spare, State};
 use crate::types::{SpecId, Time};
 
@@ -129,6 +130,32 @@ impl Leader {
                     waited / MINUTE
                 ),
             );
+        }
+        let waiting = state
+            .jobs
+            .unended_specs()
+            .filter_map(|spec| state.specs.get(spec)?.pushed);
+        let chosen = state
+            .recognisers
+            .choices
+            .iter()
+            .filter_map(|(_, choice)| choice.current);
+        let needed = waiting.map(|pushed| pushed.version).chain(chosen);
+        let fails = |version: &Version| match version.status {
+            Status::Broken(_) => true,
+            Status::Paused => {
+                let trial = state.jobs.get_in(version.trial.0, version.trial.1);
+                trial.is_some_and(|trial| since(trial.opened) > MINUTE)
+            }
+            Status::OnTrial | Status::Ready => false,
+        };
+        let mut needed = needed.filter_map(|id| Some((id, state.recognisers.get(&id)?)));
+        if let Some((id, version)) = needed.find(|(_, version)| fails(version)) {
+            let detail = format!(
+                "{} does not read its sample, so its photos wait; see `rebound recogniser list`",
+                version.label(&id)
+            );
+            add(true, "a pushed version fails", detail);
         }
         let unfit = unfit(state, &self.market);
         if let Some(spec) = state

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::market::MarketView;
+use crate::plan::market::{MarketView, Quote};
 use crate::plan::quota::{QuotaClass, VcpuQuota};
 use crate::records::Added;
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::Control;
 use crate::state::fleet::machines::EndReason;
 use crate::state::fleet::pools::PoolRecord;
-use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SECOND, SpecId, Time, WorkerId};
+use crate::types::{Arch, EnvId, InstanceId, MicroUsd, Pool, Resources, SECOND, SpecId, Time, WorkerId};
 
 /// One minute, in µs.
 pub const MINUTE: u64 = 60 * SECOND;
@@ -69,6 +69,25 @@ pub struct Fleet {
     /// For environments with work and a rule: their limit for a day, in millionths of USD; 0 if they have none.
     #[serde(default, with = "Added::<15, 2>")]
     pub day_caps: BTreeMap<EnvId, u64>,
+    /// For each name of a pushed recogniser: what its version asks of new machines.
+    #[serde(default, with = "Added::<16, 11>")]
+    pub versions: BTreeMap<String, VersionNeeds>,
+}
+
+/// What a pushed version asks of a new machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionNeeds {
+    /// `None`: any.
+    pub arch: Option<Arch>,
+    /// The time to fetch and load it, in µs.
+    pub load: u64,
+}
+
+impl VersionNeeds {
+    /// True if the version can run on the machines of this pool.
+    pub fn fit(&self, quote: &Quote) -> bool {
+        self.arch.is_none_or(|arch| quote.is_arm == (arch == Arch::Arm))
+    }
 }
 
 /// An environment expects photos for a recogniser, because reps have opened visits. Their number does not matter: one
@@ -115,6 +134,11 @@ pub struct Urgency {
 }
 
 impl Fleet {
+    /// What a recogniser asks of new machines, beside its resources.
+    pub fn version_needs(&self, recogniser: &str) -> VersionNeeds {
+        self.versions.get(recogniser).copied().unwrap_or_default()
+    }
+
     /// The position in `quotas` of a pool's quota.
     pub fn quota_of(&self, pool: &Pool) -> Option<usize> {
         let class = QuotaClass::of(&pool.instance_type, pool.market)?;

@@ -95,6 +95,9 @@ pub struct Quote {
     pub resources: Resources,
     /// Interruptions per million machine-hours.
     pub interruptions: u64,
+    /// True if the machine has Arm processors.
+    #[serde(default, with = "Added::<16, 12>")]
+    pub is_arm: bool,
 }
 
 /// How fast a machine of a pool is with a recogniser, and what a thousand photos cost there in millionths of USD.

@@ -159,6 +159,8 @@ fn report(job: JobId, first: u64, fence: Fence, cause: Option<Cause>) -> TaskRes
             ended: Time(0),
             output: &[],
         }),
+        logs: Vec::new(),
+        version: None,
     }
 }
 
@@ -261,6 +263,7 @@ fn pace((answer, services): &(u64, [u64; 3]), specs: &[(SpecId, usize)]) -> Pace
             .iter()
             .map(|(spec, name)| (*spec, services[*name]))
             .collect(),
+        parallel: Default::default(),
     }
 }
 
@@ -271,6 +274,8 @@ fn build(world: &World) -> Log {
         let recogniser = |n: &usize| Recogniser {
             name: NAMES[*n].into(),
             digest: Vec::new(),
+            concurrency: 0,
+            resources: Default::default(),
         };
         log.apply(Command::WorkerJoined(Box::new(Join {
             name: n.to_string(),
@@ -284,6 +289,7 @@ fn build(world: &World) -> Log {
             recognisers: machine.recognisers.iter().map(recogniser).collect(),
             version: String::new(),
             up: 0,
+            platform: None,
         })));
     }
     for (env, (weight, max)) in world.shares.iter().enumerate() {

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
+use crate::records::Added;
 use crate::records::key::{KeptTable, kept_prefix, kept_task};
 use crate::records::rows::{Rows, StoredOutput};
 use crate::records::table::decode;
@@ -25,6 +26,9 @@ pub struct ResultsRecord {
     pub recorded: Time,
     /// The results or error messages, in the order of the tasks.
     pub rows: Rows,
+    /// The first bytes of the digest of the recogniser that made them, if that is known.
+    #[serde(with = "Added::<16, 10>")]
+    pub version: Option<[u8; 4]>,
 }
 
 impl ResultsRecord {
@@ -38,6 +42,7 @@ impl ResultsRecord {
             started: row.started,
             ended: row.ended,
             recorded: self.recorded,
+            version: self.version,
         })
     }
 }
@@ -60,6 +65,8 @@ pub struct ResultRecord {
     pub ended: Time,
     /// When the outcome was recorded, by the cluster's clock.
     pub recorded: Time,
+    /// The first bytes of the digest of the recogniser that made it, if that is known.
+    pub version: Option<[u8; 4]>,
 }
 
 /// An attempt that did not end its task: it failed, was lost, or was taken back. The record's key is the
@@ -76,6 +83,19 @@ pub struct AttemptRecord {
     pub message: Bytes,
     /// When the end of the attempt was recorded, by the cluster's clock.
     pub at: Time,
+}
+
+/// What a recogniser printed during an attempt. The record's key is the [`crate::records::key::log_key`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogRecord {
+    /// The worker that made the attempt.
+    pub worker: WorkerId,
+    /// Why the attempt failed; `None`: it succeeded.
+    pub cause: Option<Cause>,
+    /// When the end of the attempt was recorded, by the cluster's clock.
+    pub at: Time,
+    /// The end of the output.
+    pub text: Bytes,
 }
 
 /// Reads the outcome of a task from a kept record; `None` if the task has none. A record has the outcomes of several

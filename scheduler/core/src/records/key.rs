@@ -150,6 +150,8 @@ pub enum KeptTable {
     Audit = 4,
     /// Contents of documents. Key: (0, 0, 5, id of the revision, number of the part).
     Documents = 5,
+    /// What recognisers printed. Key: (job, environment, 6, task, index of the entry that ended the attempt).
+    Logs = 6,
 }
 
 /// Key of a part of a document's revision. `id` identifies the revision.
@@ -177,6 +179,13 @@ pub fn result_key(env: EnvId, job: JobId, task: u64) -> Vec<u8> {
 /// Key of an attempt that did not end its task. `index` is the log index of the entry that ended the attempt.
 pub fn attempt_key(env: EnvId, job: JobId, task: u64, index: Index) -> Vec<u8> {
     let mut key = kept_key(KeptTable::Attempts, env, job, task);
+    index.put(&mut key);
+    key
+}
+
+/// Key of an attempt's log. `index` is the log index of the entry that ended the attempt.
+pub fn log_key(env: EnvId, job: JobId, task: u64, index: Index) -> Vec<u8> {
+    let mut key = kept_key(KeptTable::Logs, env, job, task);
     index.put(&mut key);
     key
 }

@@ -9,7 +9,7 @@ use crate::state::access::Subject;
 use crate::state::work::documents::check_part;
 use crate::types::{SECOND, WorkerId};
 use crate::validate;
-use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, RESUME, REVOCATION, VISITS};
+use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, PUSH, RESUME, REVOCATION, VISITS};
 
 /// Ends the sentence "the cluster runs at version 7, and …" for something that needs a newer version.
 const NEW_FIELD: &str = "it knows all fields of this request";
@@ -27,6 +27,7 @@ impl Replica {
             _ if matches!(command, Command::Delegated { .. }) => "others than admins manage people and links",
             _ if matches!(command, Command::SetSigningKey { .. }) => "it has links for browsers",
             _ if matches!(command, Command::Roll(_)) => "it can roll its servers",
+            PUSH => "recognisers can be pushed",
             VISITS => "visits can be opened and closed",
             _ if matches!(command, Command::Visit(_)) => "visits can be moved and deleted",
             _ => "it takes this request",
@@ -36,6 +37,7 @@ impl Replica {
         match command {
             Command::Document(part) => check_part(part),
             Command::Visit(command) => command.check(),
+            Command::Recogniser(command) => command.check(),
             Command::UserSet { .. } | Command::SecretAdd { .. } | Command::Delegated { .. } => {
                 self.check_access(command)
             }

@@ -56,6 +56,9 @@ impl Replica {
                 let (Some(record), Some(us)) = (state.specs.get(*spec), pace.service(*spec)) else {
                     continue;
                 };
+                if state.runs.held_by(id) < pace.fills(*spec, worker.join.slots).into() {
+                    continue;
+                }
                 // A sick machine says nothing about its type.
                 if leader.failing_workers.of(id).is_some()
                     || leader.health.readers.is_slow(*spec, us.saturating_mul(rate))

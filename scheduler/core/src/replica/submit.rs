@@ -2,6 +2,8 @@
 //! ([`Admission`](crate::leader::admission::Admission)), proposes it to the log, and estimates when the job's photos
 //! will be done.
 
+use rebound_proto::UploadUri;
+
 use super::{Origin, Replica, Shed};
 use crate::command::{Command, Inherit, Open};
 use crate::leader::Outlook;
@@ -10,6 +12,7 @@ use crate::leader::outlook::Basis;
 use crate::replica::io::Output;
 use crate::reply::{CommandError, Reply, RequestError};
 use crate::state::visits::TODAY_LABEL;
+use crate::state::visits::VISIT_LABEL;
 use crate::types::{Caller, EnvId, JobId, RequestId, SpecId, TraceId};
 use crate::validate;
 use crate::version::{HEALTH, VISITS};
@@ -42,6 +45,7 @@ impl Replica {
         // Use the leader's clock. The state's clock shows the time stamp of the last entry, which may be minutes old on
         // an idle cluster.
         let now = self.clock_now();
+        let is_of_visit = open.photo.is_some() || open.labels.iter().any(|(key, _)| key == VISIT_LABEL);
         // Validate a repeated submit as well: if its idempotency key expires before the entry is applied, the submit
         // opens a new job.
         if let Err(rejected) = self
@@ -50,6 +54,14 @@ impl Replica {
             .and_then(|()| match &open.photo {
                 // The server has made the URI of an uploaded file.
                 Some(photo) if photo.file.is_some() => Ok(()),
+                // A rep must not read the photos of another visit through her own.
+                _ if is_of_visit && open.photos.iter().any(|uri| uri.starts_with(UploadUri::PREFIX)) => {
+                    Err(CommandError::Invalid {
+                        field: "photos.uri",
+                        why: "a visit cannot have an uploaded photo again; upload it under another id"
+                            .to_owned(),
+                    })
+                }
                 _ => self.state.check_places(&by.environment, 0, &open.photos),
             })
         {

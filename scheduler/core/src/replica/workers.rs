@@ -9,7 +9,7 @@ use crate::reply::CommandError;
 use crate::state::work::workers::SessionState;
 use crate::types::*;
 use crate::validate;
-use crate::version::COMPRESSION;
+use crate::version::{COMPRESSION, PUSH};
 
 /// Maximum number of bytes of results in one entry: half of an entry's limit.
 const REPORT_BYTES: usize = ENTRY_BYTES_MAX / 2;
@@ -24,7 +24,7 @@ impl Replica {
         &mut self,
         request_id: RequestId,
         by: Caller,
-        join: Box<Join>,
+        mut join: Box<Join>,
         session: Option<(ClusterId, WorkerId)>,
         out: &mut Output,
     ) {
@@ -41,11 +41,15 @@ impl Replica {
             let field = "name";
             return self.answer(request_id, Err(CommandError::Invalid { field, why }.into()), out);
         }
+        if self.state.version() < PUSH {
+            *join = join.before_push();
+        }
         let alive = session
             .filter(|(cluster, _)| *cluster == self.config.cluster)
             .and_then(|(_, worker)| {
                 let live = self.state.workers.live(worker)?;
-                (live.join.name == join.name && live.join.nonce == join.nonce).then_some(worker)
+                let is_same = live.join.name == join.name && live.join.nonce == join.nonce;
+                (is_same && live.join.platform == join.platform).then_some(worker)
             });
         match alive {
             Some(worker) => self.welcome(request_id, worker, out),
@@ -113,11 +117,15 @@ impl Replica {
     /// Handles a worker's message.
     pub(super) fn on_worker_message(&mut self, worker: WorkerId, report: WorkerMessage, out: &mut Output) {
         let elapsed = self.elapsed;
-        let live = self.state.workers.live(worker).map(|worker| worker.state);
+        let live = self
+            .state
+            .workers
+            .live(worker)
+            .map(|worker| (worker.state, worker.join.slots));
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
             return;
         };
-        let Some(standing) = live else {
+        let Some((standing, slots)) = live else {
             out.disconnect.push(worker);
             return;
         };
@@ -131,7 +139,7 @@ impl Replica {
                 at_risk,
             } => {
                 leader.plan_wanted |= !leader.may_assign_to(worker, elapsed);
-                leader.paces.insert(worker, pace);
+                leader.paces.insert(worker, pace.for_slots(slots));
                 // Photos that wait for their source leave room for others.
                 let before = leader.cursors.get(&worker).map(|before| &before.delayed);
                 leader.plan_wanted |= !cursors.delayed.is_empty() && before != Some(&cursors.delayed);
@@ -199,14 +207,14 @@ impl Replica {
         let version = self.state.version();
         for report in reports.into_iter().flat_map(|report| sized(report, version)) {
             if batch.is_empty()
-                || (bytes + report.rows.bytes() <= REPORT_BYTES && rows < self.config.limits.entry_results)
+                || (bytes + report.bytes() <= REPORT_BYTES && rows < self.config.limits.entry_results)
             {
                 rows += report.rows.len() as usize;
-                bytes += report.rows.bytes() + REPORT_HEAD;
+                bytes += report.bytes() + REPORT_HEAD;
                 batch.push(report);
                 continue;
             }
-            (rows, bytes) = (report.rows.len() as usize, report.rows.bytes() + REPORT_HEAD);
+            (rows, bytes) = (report.rows.len() as usize, report.bytes() + REPORT_HEAD);
             let full = std::mem::replace(&mut batch, vec![report]);
             self.propose_batch(worker, full);
         }
@@ -229,10 +237,13 @@ impl Replica {
 /// Splits a report into pieces that fit into an entry, with each result within its limits and in a form that
 /// the cluster's `version` knows.
 fn sized(mut report: TaskResults, version: u16) -> Vec<TaskResults> {
+    if version < PUSH {
+        (report.version, report.logs) = Default::default();
+    }
     if version < COMPRESSION {
         report.rows = report.rows.decompressed();
     }
-    if validate::task_results(&report).is_ok() && report.rows.bytes() <= REPORT_BYTES {
+    if validate::task_results(&report).is_ok() && report.bytes() <= REPORT_BYTES {
         return vec![report];
     }
     report.rows = report.rows.decompressed();
@@ -248,6 +259,8 @@ fn single(report: &TaskResults, task: u64, row: Row) -> TaskResults {
         fence: report.fence,
         cause,
         rows: Rows::one(row),
+        version: report.version,
+        logs: Vec::from_iter(report.logs.get((task - report.first) as usize).cloned()),
     };
     let whole = one(report.cause, row);
     match validate::task_results(&whole) {
@@ -281,6 +294,8 @@ mod tests {
             fence: Fence(2),
             cause: None,
             rows: builder.finish(),
+            logs: Vec::new(),
+            version: None,
         };
         assert_eq!(sized(report.clone(), COMPRESSION)[0], report);
         assert_eq!(
@@ -307,6 +322,8 @@ mod tests {
                 fence: Fence(2),
                 cause: None,
                 rows: builder.finish(),
+                logs: Vec::new(),
+                version: None,
             }
         };
         let fits = REPORT_BYTES / (RESULT_BYTES_MAX + 32);

@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 38] = [
+    pub const CHECKS: [Check; 43] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
@@ -61,6 +61,19 @@ impl State {
         }),
         (number::PAST, "past visits", |state| state.past.check()),
         (number::SIGN_OUTS, "sign-outs", State::check_sign_outs),
+        (number::VERSIONS, "versions", State::check_versions),
+        (number::VERSION_CONTENTS, "version contents", |state| {
+            state.recognisers.check_contents()
+        }),
+        (number::CHOICES, "choices", |state| {
+            state.recognisers.check_choices()
+        }),
+        (number::INSTALLED, "installed", |state| {
+            state.recognisers.installed.check()
+        }),
+        (number::ANSWER_JOBS, "answer jobs", |state| {
+            state.answer_jobs.check()
+        }),
     ];
 
     /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.

@@ -21,7 +21,7 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 38] {
+    fn tables(&mut self) -> [&mut dyn Settles; 43] {
         [
             // First, since it keeps the changes from before a loan.
             &mut self.past,
@@ -62,6 +62,11 @@ impl State {
             &mut self.uploads.photos,
             &mut self.uploads.settings,
             &mut self.places,
+            &mut self.recognisers.versions,
+            &mut self.recognisers.contents,
+            &mut self.recognisers.choices,
+            &mut self.recognisers.installed,
+            &mut self.answer_jobs,
         ]
     }
 
@@ -106,6 +111,11 @@ impl State {
             self.uploads.photos.digest(),
             self.uploads.settings.digest(),
             self.places.digest(),
+            self.recognisers.versions.digest(),
+            self.recognisers.contents.digest(),
+            self.recognisers.choices.digest(),
+            self.recognisers.installed.digest(),
+            self.answer_jobs.digest(),
             self.past.tallies.digest(),
         ];
         let mut sum = Digest::default();
@@ -214,6 +224,11 @@ impl State {
             number::UPLOAD_SETTINGS => self.uploads.settings.load(key, value),
             number::PAST => self.past.tallies.load(key, value),
             number::PLACES => self.places.load(key, value),
+            number::VERSIONS => self.recognisers.versions.load(key, value),
+            number::VERSION_CONTENTS => self.recognisers.contents.load(key, value),
+            number::CHOICES => self.recognisers.choices.load(key, value),
+            number::INSTALLED => self.recognisers.installed.load(key, value),
+            number::ANSWER_JOBS => self.answer_jobs.load(key, value),
             _ => Err(corrupt("unknown table")),
         }
     }
@@ -258,5 +273,10 @@ impl State {
         self.past.tallies.dump(&mut each);
         self.uploads.photos.dump(&mut each);
         self.uploads.settings.dump(&mut each);
+        self.recognisers.versions.dump(&mut each);
+        self.recognisers.contents.dump(&mut each);
+        self.recognisers.choices.dump(&mut each);
+        self.recognisers.installed.dump(&mut each);
+        self.answer_jobs.dump(&mut each);
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod outcomes;
 pub(crate) mod overdue;
 pub mod past;
 pub(crate) mod reassignment;
+pub mod recognisers;
 pub(crate) mod requests;
 pub(crate) mod retries;
 pub(crate) mod runs;

@@ -179,6 +179,8 @@ impl Run {
         let recogniser = Recogniser {
             name: "noop".into(),
             digest: Vec::new(),
+            concurrency: 0,
+            resources: Default::default(),
         };
         self.apply(Command::WorkerJoined(Box::new(Join {
             name: id.0.clone(),
@@ -193,6 +195,7 @@ impl Run {
             recognisers: vec![recogniser],
             version: "1".into(),
             up,
+            platform: None,
         })));
     }
 
@@ -267,6 +270,8 @@ impl Run {
             fence,
             cause: None::<Cause>,
             rows,
+            logs: Vec::new(),
+            version: None,
         };
         self.apply(Command::RecordResults {
             worker,

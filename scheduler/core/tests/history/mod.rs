@@ -468,6 +468,8 @@ impl History {
                 fence,
                 cause: cause(*fate),
                 rows: self.rows(*fate, u64::from(*fate % 4)),
+                logs: Vec::new(),
+                version: None,
             });
         }
         Command::RecordResults { worker: by, results }
@@ -505,6 +507,8 @@ fn join(name: u8, nonce: u64, slots: u32, shelf: bool) -> Join {
     let recogniser = |name: &str| Recogniser {
         name: name.into(),
         digest: Vec::new(),
+        concurrency: 0,
+        resources: Default::default(),
     };
     let mut recognisers = vec![recogniser("noop")];
     recognisers.extend(shelf.then(|| recogniser("shelf")));
@@ -517,6 +521,7 @@ fn join(name: u8, nonce: u64, slots: u32, shelf: bool) -> Join {
         recognisers,
         version: String::new(),
         up: 0,
+        platform: None,
     }
 }
 

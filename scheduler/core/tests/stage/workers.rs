@@ -65,6 +65,7 @@ impl SimWorker {
             fetch,
             service: self.specs.iter().map(|spec| (*spec, service)).collect(),
             running: BTreeMap::new(),
+            parallel: Default::default(),
         }
     }
 
@@ -202,5 +203,7 @@ pub fn report(job: JobId, task: u64, fence: Fence, cause: Option<Cause>, bytes: 
             ended: Time(0),
             output: &vec![b'x'; bytes],
         }),
+        logs: Vec::new(),
+        version: None,
     }
 }

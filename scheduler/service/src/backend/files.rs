@@ -51,6 +51,8 @@ pub trait FileStore: Send + Sync {
     async fn discard(&self, names: Vec<Name>);
     /// A file's content, from another server if this one lacks it.
     async fn get(&self, name: &Name) -> Result<Parts, FileError>;
+    /// Where a worker can download a file without a server; `None` unless the store is in S3.
+    async fn url(&self, name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError>;
     /// Those of the files that no server has.
     async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError>;
     /// Those of the files that must be sent, because they are missing or would not survive the loss of a server.

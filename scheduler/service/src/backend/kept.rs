@@ -1,7 +1,7 @@
 //! Records that are only on disk. The core's answer to a query names them, and [`Load`] reads them.
 
 use rebound_core::query::{FetchAudit, FetchDocument, FetchPhotos, FetchResults, TaskView};
-use rebound_core::records::{AttemptRecord, Photos, ResultRecord};
+use rebound_core::records::{AttemptRecord, LogRecord, Photos, ResultRecord};
 use rebound_core::state::Document;
 use rebound_core::state::audit::{AuditRecord, Span};
 use rebound_core::types::JobId;
@@ -30,6 +30,7 @@ pub struct TaskRecords {
     pub uri: String,
     pub record: Option<ResultRecord>,
     pub attempts: Vec<AttemptRecord>,
+    pub logs: Vec<LogRecord>,
 }
 
 /// Audit records, and where the audit log begins and ends.

@@ -7,6 +7,7 @@ use rebound_service::access::Access;
 use rebound_service::fleet::Fleet;
 use rebound_service::jobs::Jobs;
 use rebound_service::operator::Operator;
+use rebound_service::recognisers::{Recognisers, WorkerVersions};
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf_service::ShelfService;
 use rebound_shelf_service::files::{Files, WorkerFiles};
@@ -264,6 +265,38 @@ pass_on! {
         async fn photo(&self, request: Request<v1::WorkerPhotoRequest>) -> Answer<Self::PhotoStream> {
             let (call, request) = split(request)?;
             respond(&call, WorkerFiles(&self.0).photo(&call, request).await.map(download))
+        }
+
+        type VersionFileStream = Replies<v1::FilePart>;
+
+        async fn version_file(&self, request: Request<v1::VersionFileRequest>) -> Answer<Self::VersionFileStream> {
+            let (call, request) = split(request)?;
+            respond(&call, WorkerVersions(&self.0).version_file(&call, request).await.map(download))
+        }
+
+        async fn version_file_url(&self, request: Request<v1::VersionFileRequest>) -> Answer<v1::VersionFileUrlReply> {
+            let (call, request) = split(request)?;
+            respond(&call, WorkerVersions(&self.0).version_file_url(&call, request).await)
+        }
+
+        async fn version_secrets(&self, request: Request<v1::VersionSecretsRequest>) -> Answer<v1::VersionSecretsReply> {
+            let (call, request) = split(request)?;
+            respond(&call, WorkerVersions(&self.0).version_secrets(&call, request).await)
+        }
+    }
+}
+
+pass_on! {
+    v1::recognisers_server::Recognisers => Recognisers;
+    missing(MissingFilesRequest) -> MissingFilesReply;
+    push(PushRequest) -> VersionReply;
+    list(VersionsRequest) -> VersionsReply;
+    r#use(UseVersionRequest) -> VersionReply;
+    delete(DeleteVersionRequest) -> VersionReply;
+    {
+        async fn put(&self, request: Request<Streaming<v1::PutFileRequest>>) -> Answer<v1::PutFileReply> {
+            let (call, messages) = split(request)?;
+            respond(&call, Recognisers(&self.0).put(&call, upload(messages).await?).await)
         }
     }
 }

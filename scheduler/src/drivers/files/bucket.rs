@@ -7,6 +7,7 @@ use futures_util::stream::iter;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rebound_aws::s3::Buckets;
 use rebound_aws::{Access, AwsError};
+use rebound_proto::v1::VersionFileUrlReply;
 use rebound_service::backend::{FileError, Name, Parts, UPLOADS_FOLDER};
 
 use super::folder::Folder;
@@ -57,6 +58,19 @@ impl Holder for Bucket {
     async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError> {
         let content = s3(self.buckets.download(&self.name, &self.key(name))).await?;
         Ok(content.map(parts::of_reader))
+    }
+
+    async fn url(&self, name: &Name) -> Result<Option<VersionFileUrlReply>, FileError> {
+        // This request also learns the bucket's region, for which the address must be signed.
+        let key = self.key(name);
+        if !s3(self.buckets.has(&self.name, &key)).await? {
+            return Err(FileError::Missing(name.digest));
+        }
+        let signed = s3(self.buckets.url(&self.name, &key)).await?;
+        Ok(Some(VersionFileUrlReply {
+            url: signed.url,
+            headers: signed.headers.into_iter().collect(),
+        }))
     }
 
     async fn missing(&self, names: Vec<Name>) -> Result<Vec<Name>, FileError> {

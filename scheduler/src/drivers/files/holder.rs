@@ -23,6 +23,10 @@ pub trait Holder: Display + Send + Sync {
     }
     /// A file's content; `None` if the holder lacks it.
     async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError>;
+    /// A signed address at which anybody can download the file for a while, if the holder has such addresses.
+    async fn url(&self, _name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError> {
+        Ok(None)
+    }
     /// Those of one environment's files that the holder lacks.
     async fn missing(&self, names: Vec<Name>) -> Result<Vec<Name>, FileError>;
     /// Deletes files of one environment.

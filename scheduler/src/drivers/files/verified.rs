@@ -71,6 +71,10 @@ impl Holder for Verified {
         }
     }
 
+    async fn url(&self, name: &Name) -> Result<Option<rebound_proto::v1::VersionFileUrlReply>, FileError> {
+        self.holder.url(name).await
+    }
+
     async fn replace(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
         self.holder.replace(name, parts).await
     }

@@ -252,27 +252,29 @@ impl Reader {
         let uri = self.uris_of(env, job, task..task + 1)?.uris;
         let before = self.at_or_before(&result_key(env, job, task));
         let record = before.and_then(|(key, value)| self.intact(result_of(&key, &value, env, job, task)));
-        let mut prefix = kept_prefix(KeptTable::Attempts, env, job);
-        prefix.extend_from_slice(&task.to_be_bytes());
-        let mut attempts = Vec::new();
-        let mode = IteratorMode::From(&prefix, Direction::Forward);
-        for item in self
-            .disk
-            .db
-            .iterator_cf(self.disk.kept(), mode)
-            .take(ATTEMPTS_SHOWN_MAX)
-        {
-            let (key, value) = self.intact(item);
-            if !key.starts_with(&prefix) {
-                break;
-            }
-            attempts.push(self.intact(decode(&value)));
-        }
+        let of_task = |table| {
+            let mut prefix = kept_prefix(table, env, job);
+            prefix.extend_from_slice(&task.to_be_bytes());
+            let all = self
+                .disk
+                .db
+                .iterator_cf(self.disk.kept(), IteratorMode::From(&prefix, Direction::Forward));
+            let all = all.take(ATTEMPTS_SHOWN_MAX).map(|item| self.intact(item));
+            all.take_while(move |(key, _)| key.starts_with(&prefix))
+                .map(|(_, value)| value)
+        };
+        let attempts = of_task(KeptTable::Attempts)
+            .map(|value| self.intact(decode(&value)))
+            .collect();
+        let logs = of_task(KeptTable::Logs)
+            .map(|value| self.intact(decode(&value)))
+            .collect();
         Ok(TaskRecords {
             view,
             uri,
             record,
             attempts,
+            logs,
         })
     }
 }

@@ -7,6 +7,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::visits::CATALOGUE;
 use rebound_service::backend::{Digest, FileUsage, NodeError, UsedFiles};
 use rebound_service::documents::unless_damaged;
+use rebound_service::recognisers;
 
 use crate::galleries::files_of;
 use crate::service::ShelfService;
@@ -14,7 +15,9 @@ use crate::service::ShelfService;
 #[async_trait]
 impl FileUsage for ShelfService {
     async fn environments(&self) -> Result<Vec<String>, NodeError> {
-        Ok(self.facts.environments().await?.unwrap_or_default().1)
+        let mut all = self.facts.environments().await?.unwrap_or_default().1;
+        all.push(recognisers::ENVIRONMENT.to_owned());
+        Ok(all)
     }
 
     /// Whatever keeps a new kind of file must be added here.
@@ -26,6 +29,14 @@ impl FileUsage for ShelfService {
                 *known = known.or(what);
             }
         };
+        if environment == recognisers::ENVIRONMENT {
+            add(Some("a file of a pushed recogniser"), self.version_files().await?);
+            return Ok(used);
+        }
+        add(
+            Some("a recogniser's answer"),
+            super::answers::used(self, environment).await?,
+        );
         let learnt = self.pictures.all_learnt(environment).await?.into_iter();
         let learnt = learnt.filter_map(|one| one.crop.digest()?.parse().ok());
         add(Some("a learnt picture"), learnt.collect());

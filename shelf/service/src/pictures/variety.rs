@@ -92,7 +92,7 @@ pub mod tests {
 
     #[test]
     fn a_small_pack_and_one_at_the_edge_are_poor() {
-        let seen = Recognised::parse(br#"{"photo":{"width":1000,"height":800}}"#).unwrap();
+        let seen = Recognised::parse(br#"{"objects":[],"photo":{"width":1000,"height":800}}"#).unwrap();
         let boxes = [[100, 100, 400, 400], [100, 100, 225, 225], [100, 498, 400, 798]];
         assert_eq!(
             boxes.map(|area| Appearance::of(&seen, area.into()).quality),

@@ -398,6 +398,7 @@ fn message(row: VisitRow, catalogue: &Catalogue) -> v1::Visit {
         VisitState::Partial => v1::VisitState::Partial,
     };
     v1::Visit {
+        version: row.record.version.to_string(),
         store_name: catalogue
             .store(&row.record.store)
             .map(|one| one.name.clone())

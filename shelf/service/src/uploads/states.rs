@@ -57,8 +57,8 @@ pub(super) async fn of(
                     faults = some;
                     State::Retake
                 }
-                Err(why) => {
-                    (faults, error) = (vec![Fault::Unreadable], why);
+                Err((fault, why)) => {
+                    (faults, error) = (Vec::from_iter(fault), why);
                     State::Failed
                 }
             },
@@ -142,15 +142,19 @@ async fn judge(
         limit: 1,
     };
     let Some((_, _, result)) = service.documents.load(environment, query).await?.results.pop() else {
-        return Ok(Err("cancelled".to_owned()));
+        return Ok(Err((Some(Fault::Unreadable), "cancelled".to_owned())));
     };
     if result.cause.is_some() {
-        return Ok(Err(String::from_utf8_lossy(&result.output.plain()).into_owned()));
+        return Ok(Err((
+            Some(Fault::Unreadable),
+            String::from_utf8_lossy(&result.output.plain()).into_owned(),
+        )));
     }
     // Reps go on while the catalogue is damaged. Their photos are then judged as without one.
     let index = unless_damaged(service.catalogues.index(environment, catalogue).await)?;
     let read = move || -> Verdict {
-        let seen = Recognised::parse(&result.output.plain()).map_err(|why| why.to_string())?;
+        // A wrong shape is no fault of the photo.
+        let seen = Recognised::parse(&result.output.plain()).map_err(|why| (None, why.to_string()))?;
         Ok(rebound_shelf::read::shelf(&seen, &index).faults)
     };
     Ok(service.threads.in_turn(environment, read).await?)

@@ -1,6 +1,6 @@
 //! Lets a worker read an uploaded photo: that of a run that it holds, or one from which it must cut a crop.
 
-use rebound_core::query::{GetRunOwner, GetVisitPhotos};
+use rebound_core::query::{GetPhotos, GetRunOwner, GetVisitPhotos};
 use rebound_core::types::JobId;
 use rebound_proto::v1::gallery_request::News;
 use rebound_proto::{UploadUri, v1};
@@ -17,6 +17,7 @@ pub(crate) async fn photo_for_worker(
     service: &ShelfService,
     claim: &v1::Claim,
     uri: &str,
+    task: u64,
 ) -> Result<Parts, ApiError> {
     let named = UploadUri::parse(uri).ok_or_else(|| ApiError::invalid("uri", "names no uploaded photo"))?;
     let environment = service.galleries.environment(claim).await.map_err(unclaimed)?;
@@ -30,7 +31,16 @@ pub(crate) async fn photo_for_worker(
         job: JobId(claim.job),
         fence: claim.given,
     };
-    let is_own = photo.as_ref().is_some_and(|photo| photo.job == run.job)
+    let job = run.job;
+    // A job that reads the photo again names it among its own.
+    let names_it = async || {
+        let listed = service
+            .node
+            .load(origin(), Consistency::Stale, GetPhotos { job, task })
+            .await;
+        listed.is_ok_and(|(list, _)| list.photos.get(task - list.first) == Some(uri))
+    };
+    let is_own = (photo.as_ref().is_some_and(|photo| photo.job == job) || names_it().await)
         && service.node.read(origin(), Consistency::Stale, run).await.is_ok();
     if !is_own {
         match service

@@ -160,6 +160,7 @@ fn everything() -> Report {
 
     let mut report = visited.report();
     report.shelves[0].id = Some("1".into());
+    report.recognisers = vec!["mine@3fa9c2d1".into()];
     let whys = [
         WhyNotChecked::PhotosMissing,
         WhyNotChecked::RetakeNeeded,
@@ -194,6 +195,7 @@ fn everything() -> Report {
         Problem::NoRules,
         Problem::Partial,
         Problem::LatePhotos,
+        Problem::UnusableResults { photos: vec![2] },
         Problem::UpsideDown {
             planogram: "Plan".into(),
         },

@@ -50,9 +50,12 @@ impl<'a> Simulation<'a> {
             recognisers: vec![Recogniser {
                 name: RECOGNISER.into(),
                 digest: Vec::new(),
+                concurrency: 0,
+                resources: Default::default(),
             }],
             version: "play".into(),
             up: instance.map_or(0, |one| self.now.saturating_sub(one.runs)),
+            platform: None,
         };
         let join = Box::new(join);
         self.request(Requester::Worker(at), Request::Hello { join, session: None });

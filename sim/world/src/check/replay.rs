@@ -9,6 +9,7 @@ use rebound_core::state::{Applied, State};
 use rebound_core::types::{Index, Term};
 use rebound_sim::model::Model;
 
+use super::recognisers::Recognisers;
 use super::rolls::Rolls;
 use super::sleep::Sleeps;
 use super::uploads::Uploads;
@@ -26,6 +27,7 @@ pub struct Replay {
     uploads: Uploads,
     sleeps: Sleeps,
     rolls: Rolls,
+    recognisers: Recognisers,
 }
 
 impl Replay {
@@ -47,7 +49,8 @@ impl Replay {
             command,
             ..entry.clone()
         });
-        self.model.apply(index, plain.as_ref().unwrap_or(entry));
+        self.model
+            .follow(index, plain.as_ref().unwrap_or(entry), &applied, &self.state);
         let loan = (self.state.past.epoch() > 0)
             .then(|| self.lend_past())
             .transpose()?;
@@ -57,6 +60,7 @@ impl Replay {
         }
         self.sleeps.check(state, entry, &applied, night, &mut count)?;
         self.rolls.check(state, &entry.command, &applied)?;
+        self.recognisers.check(state, entry, &applied, &mut count)?;
         if let Some(loan) = loan {
             self.state.end_loan(loan);
         }

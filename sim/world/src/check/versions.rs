@@ -16,6 +16,10 @@ fn names_quota(scale: &Scale) -> bool {
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
     match command {
+        Command::Recogniser(_) => 16,
+        Command::Open(open) if !open.spec.parameters.is_empty() => 16,
+        Command::WorkerJoined(join) if join.platform.is_some() => 16,
+        Command::RecordResults { results, .. } if results.iter().any(|run| run.version.is_some()) => 16,
         Command::Health(_) => 15,
         Command::Scale(scale) if names_quota(scale) => 11,
         Command::SetPolicy { policy, .. } if policy.has_minutes() => 6,

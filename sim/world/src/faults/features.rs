@@ -1,4 +1,4 @@
-//! Which of uploads, rolls and working hours a simulation uses. Each keeps a cluster busy, so only some seeds have it.
+//! The features that a simulation uses. Each keeps a cluster busy, so only some seeds have it.
 
 use rebound_core::limits::WAKE_AHEAD;
 use rebound_core::policy::{EnvRule, Hours};
@@ -19,6 +19,8 @@ pub struct Features {
     pub rolls: bool,
     /// One environment has working hours.
     pub night: Option<Night>,
+    /// Versions of a recogniser are pushed, used and deleted.
+    pub pushes: bool,
 }
 
 /// The minutes of each hour in which an environment does not work.
@@ -35,7 +37,7 @@ pub struct Night {
 }
 
 impl Features {
-    /// Draws the features. A cluster with spares gets no uploads, which would keep them running, and no sleep, which
+    /// Draws the features. A cluster with spares gets no uploads or pushes, which would keep them running, and no sleep, which
     /// would end them.
     pub fn draw(rng: &mut Rng, tenants: &[Tenant], has_spares: bool) -> Features {
         Features {
@@ -48,6 +50,7 @@ impl Features {
                 minutes: rng.within(1, 2) + WAKE_AHEAD / MINUTE,
                 waits: rng.chance(750_000),
             }),
+            pushes: !has_spares && rng.chance(350_000),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Agents: carries out what their state machines (`rebound_agent::machine::Machine`) ask for, with simulated work and
 //! spools.
 
-use rebound_agent::machine::{Action, Input as AgentInput, NOOP};
+use rebound_agent::machine::{Action, AttemptNotes, Input as AgentInput, NOOP};
 use rebound_core::limits::WORKER_LEASE;
 use rebound_core::types::*;
 
@@ -77,7 +77,7 @@ impl World {
                 alone,
                 ..
             } => {
-                assert_eq!(spec.recogniser, NOOP);
+                assert!(spec.recogniser == NOOP || !spec.version.is_empty());
                 if alone {
                     self.check_suspect_start(agent, (task.job, task.task));
                 }
@@ -98,13 +98,17 @@ impl World {
                 if slow && self.agents[agent].slower > 1 {
                     self.count(FaultKind::SlowAgent.name());
                 }
-                let outcome = outcome.map(Into::into);
+                let outcome = self.version_failure(&spec).map_or(outcome.map(Into::into), Err);
+                let notes = AttemptNotes {
+                    version: spec.version.first_chunk().copied(),
+                    log: outcome.as_ref().err().map_or("", |_| "Traceback").into(),
+                };
                 self.schedule_after(
                     took,
                     SimEvent::Worked {
                         agent,
                         epoch,
-                        input: Box::new(AgentInput::Finished { task, outcome }),
+                        input: Box::new(AgentInput::Finished { task, outcome, notes }),
                     },
                 );
             }

@@ -71,6 +71,8 @@ impl Restored {
             fence: run.fence,
             cause: None,
             rows: rows.finish(),
+            logs: Vec::new(),
+            version: None,
         };
         let worker = run.worker;
         let results = vec![report];

@@ -136,6 +136,7 @@ impl World {
                     spec: any(dice),
                     service_us: any(dice),
                     running_us: any(dice),
+                    parallel: 0,
                 });
                 self.count("lies about how fast a worker is");
             }

@@ -124,6 +124,9 @@ impl World {
             self.record_roll(&mut rng);
             self.use_links(&mut rng);
             self.do_chore(&mut rng);
+            self.push_versions(&mut rng);
+        } else {
+            self.mend_versions();
         }
         self.schedule_after(POLL_INTERVAL, SimEvent::Operate);
     }

@@ -195,7 +195,7 @@ impl World {
         for worker in out.disconnect {
             self.disconnect_worker(id, worker);
         }
-        if out.disconnect_all {
+        if out.disconnect_all || out.events.iter().any(|event| event.fact.raises_version()) {
             let all = self.streams.keys().filter(|(server, _)| *server == id);
             let workers: Vec<WorkerId> = all.map(|(_, worker)| *worker).collect();
             workers

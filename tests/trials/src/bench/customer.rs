@@ -160,9 +160,12 @@ impl Log {
             recognisers: vec![Recogniser {
                 name: "noop".into(),
                 digest: Vec::new(),
+                concurrency: 0,
+                resources: Default::default(),
             }],
             version: String::new(),
             up: 0,
+            platform: None,
         };
         match self.apply(Command::WorkerJoined(Box::new(join)))? {
             Reply::Joined { worker } => Ok(worker),
@@ -291,6 +294,8 @@ impl Log {
             fence: Fence(self.state.applied()),
             cause: None,
             rows,
+            logs: Vec::new(),
+            version: None,
         }];
         self.apply(Command::RecordResults { worker, results }).map(drop)
     }

@@ -10,6 +10,7 @@ use rebound_api::jobs::{is_ended, retry_key, retry_spec};
 use rebound_proto::limits::{RESULTS_PAGE_MAX, append_chunks};
 use rebound_proto::v1::{self, job_spec::Deadline};
 use serde::Deserialize;
+use serde_json::{Value, json};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -31,8 +32,10 @@ pub(super) fn routes() -> Routes {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewJob {
-    /// The name of a recogniser that workers have.
+    /// The name of a recogniser that was pushed, or that workers have. `NAME@PREFIX` names one version.
     recogniser: String,
+    /// What the recogniser's program gets with each photo: at most 2 048 bytes of JSON.
+    parameters: Option<BTreeMap<String, Value>>,
     /// The photos' URLs: `https://`, `http://` or `s3://`. At most 2 000, of 256 KiB together.
     #[schema(min_items = 1, max_items = 2000)]
     photos: Vec<String>,
@@ -93,6 +96,10 @@ async fn submit_job(caller: Caller, request: Request) -> Result<Response, Proble
     let spec = v1::JobSpec {
         name: new.name,
         recogniser: new.recogniser,
+        parameters: new
+            .parameters
+            .map(|map| json!(map).to_string())
+            .unwrap_or_default(),
         priority: new.priority.unwrap_or(PRIORITY),
         priority_is_default: Some(new.priority.is_none()),
         deadline: new.deadline_seconds.map(deadline),

@@ -14,7 +14,10 @@ pub(super) struct Job {
     id: String,
     name: String,
     environment: String,
+    /// A pushed version is named as `NAME@PREFIX`.
     recogniser: String,
+    /// What the recogniser's program gets with each photo.
+    parameters: Option<Value>,
     /// `open`, `waiting`, `running`, `done` or `cancelled`. The last two are final.
     state: &'static str,
     /// Number of photos. The next five numbers add up to it.
@@ -46,6 +49,7 @@ impl From<v1::Job> for Job {
             name: view.name,
             environment: view.environment,
             recogniser: view.recogniser,
+            parameters: view.parameters,
             state: view.status,
             photos: view.tasks,
             waiting: view.waiting,
@@ -82,8 +86,10 @@ pub(super) struct TaskResult {
     url: String,
     /// `succeeded` or `failed`.
     outcome: &'static str,
-    /// The recogniser's answer, if the photo succeeded.
+    /// The recogniser's answer, if the photo succeeded. A large or binary one is `{answer_file, bytes, content_type}`.
     output: Option<Value>,
+    /// The first eight hex digits of the digest of the recogniser that made it, if that is known.
+    version: Option<String>,
     /// The kind of a failure, such as `input` or `fetch`.
     cause: Option<String>,
     /// Why the photo failed, for people.
@@ -99,6 +105,7 @@ impl From<ResultView> for TaskResult {
             url: view.uri,
             outcome: view.outcome,
             output: view.output,
+            version: view.version,
             cause: view.cause.map(str::to_owned),
             message: view.message,
             started_at: view.started_at,
@@ -125,6 +132,8 @@ pub(super) struct Task {
     /// The attempts that ended without a result.
     attempts: Vec<TaskAttempt>,
     result: Option<TaskResult>,
+    /// For each attempt during which the recogniser printed something, the end of that.
+    logs: Vec<String>,
 }
 
 /// An attempt that failed, was lost or was taken back.
@@ -136,7 +145,8 @@ struct TaskAttempt {
 }
 
 impl From<v1::TaskReply> for Task {
-    fn from(task: v1::TaskReply) -> Task {
+    fn from(mut task: v1::TaskReply) -> Task {
+        let logs = task.logs.drain(..).map(|log| log.text).collect();
         let view = TaskView::from(task);
         let attempts = view.attempts_made.into_iter().map(|attempt| TaskAttempt {
             cause: attempt.cause.map(str::to_owned),
@@ -149,6 +159,7 @@ impl From<v1::TaskReply> for Task {
             state: view.state.replace("given", "running"),
             attempts: attempts.collect(),
             result: view.result.map(TaskResult::from),
+            logs,
         }
     }
 }

@@ -64,6 +64,9 @@ pub(super) struct VisitSummary {
     /// In a list with `same_photos=true`: up to 10 other visits that have one of its photos. Absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     same_photos: Vec<String>,
+    /// The pushed version that reads its photos, as `NAME@PREFIX`. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 impl From<v1::Visit> for VisitSummary {
@@ -84,6 +87,7 @@ impl From<v1::Visit> for VisitSummary {
             store_name: text_opt(visit.store_name),
             findings: visit.findings.map(Into::into),
             same_photos: visit.same_photos,
+            version: text_opt(visit.version),
             closes_at: (visit.closes_at_us > 0).then(|| rfc3339(visit.closes_at_us)),
             live_jobs: visit.live_jobs,
             held_until: (visit.held_until_us > 0).then(|| rfc3339(visit.held_until_us)),

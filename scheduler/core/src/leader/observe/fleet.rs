@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::command::Spec;
 use crate::leader::health::{Health, TRIES_MAX};
 use crate::leader::pace::Pace;
 use crate::limits::{BILLED_MIN, EXPECTED_MAX, PROFILE_MARGIN};
@@ -52,13 +53,16 @@ pub(crate) fn with_health<'a>(
     for policy in tried.chain([&mut control.policy]) {
         crate::leader::sleep::apply_to(policy, &state.meta().sleep);
     }
-    let (needs, mut expected) = (needs(state, market), expected(state, now));
+    let (mut needs, mut expected) = (needs(state, market), expected(state, now));
+    let versions = super::versions::needs(state, &mut needs);
     expected.extend(state.wants_canary().then(Expected::canary));
     let mut units = workers(state, now, market, &needs, clock_rate, pace);
     units.extend(machines(state, now, market, &needs, &control));
     units.iter_mut().for_each(|unit| health.discount(state, unit));
     units.extend(coming(state, now, market, &needs, &control, health));
+    super::versions::adjust(state, market, &versions, &needs, &mut units);
     Some(Fleet {
+        versions,
         market: market.clone(),
         stopped: stopped_spares(state),
         pools: state
@@ -98,10 +102,15 @@ fn expected(state: &State, now: Time) -> Vec<Expected> {
     let one = |(env, recogniser): (EnvId, &str)| {
         let rule = state.rule(env);
         let is_spent = rule.is_some_and(|rule| rule.day > 0 && state.spent_by(env, now) >= rule.day);
+        let asked = Spec {
+            recogniser: recogniser.to_owned(),
+            ..Spec::default()
+        };
+        let spec = state.complete_spec(env, &asked, None).ok()?;
         let is_served = state.workers.iter_live().any(|(id, worker)| {
             worker.state == SessionState::Active
                 && state.machines.of_worker(id).is_none()
-                && worker.join.recognisers.iter().any(|one| one.name == recogniser)
+                && worker.join.has_recogniser(&spec)
                 && state.allows(env, &worker.join.pool.region)
         });
         (!is_spent && !is_served && state.sleep_of(env).is_none()).then(|| Expected {
@@ -248,7 +257,11 @@ fn needs(state: &State, market: &MarketView) -> Vec<Need> {
     let unfit = unfit(state, market);
     let is_wanted = |spec: &SpecId| !unfit.contains(spec) && state.held_until(*spec).is_none();
     for spec in state.jobs.unended_specs().filter(is_wanted) {
-        let Some(record) = state.specs.get(spec) else {
+        let Some(record) = state
+            .specs
+            .get(spec)
+            .filter(|record| state.recognisers.gets_photos(record))
+        else {
             continue;
         };
         let due: Vec<_> = state.jobs.unended(spec).collect();

@@ -68,7 +68,7 @@ pub(super) fn count_bulk(state: &State, view: &mut WorkerView) {
         {
             let count = u32::try_from(key.last - run.first + 1).unwrap_or(u32::MAX);
             view.bulk = view.bulk.saturating_sub(count);
-            view.bulk_use = view.bulk_use.less(&spec.resources, count);
+            view.bulk_use = view.bulk_use.less(&spec.photo_resources(), count);
         }
     }
 }

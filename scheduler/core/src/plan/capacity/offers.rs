@@ -138,11 +138,14 @@ pub(super) fn offers_holding<'a>(
         Vec::with_capacity(fleet.market.pools.len()),
         Vec::<RejectedPool>::new(),
     );
-    let types = floor::types(now, fleet, recogniser);
+    let (types, version) = (
+        floor::types(now, fleet, recogniser),
+        fleet.version_needs(recogniser),
+    );
     // Pools come sorted by region.
     let mut of_region: Option<(&String, _, _)> = None;
     for (pool, quote, speed) in fleet.market.pools_for(recogniser) {
-        if quote.on_demand.0 == 0 || photo.is_some_and(|photo| !quote.holds(photo)) {
+        if quote.on_demand.0 == 0 || !version.fit(quote) || photo.is_some_and(|photo| !quote.holds(photo)) {
             continue;
         }
         of_region.take_if(|(region, ..)| *region != &pool.region);
@@ -175,7 +178,7 @@ pub(super) fn offers_holding<'a>(
                 max,
                 of_type,
                 quota,
-                ready: ready_in(fleet, pool),
+                ready: ready_in(fleet, pool).saturating_add(version.load),
                 total,
                 extras,
                 away: !place.home.is_empty() && place.home != pool.region,

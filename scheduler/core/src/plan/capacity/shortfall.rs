@@ -160,6 +160,7 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
     let mut classes: BTreeMap<(u64, usize), u64> = BTreeMap::new();
     for (at, need) in fleet.needs.iter().enumerate() {
         let ready_in = started.get(&need.spec).copied().unwrap_or(bought);
+        let ready_in = ready_in.saturating_add(fleet.version_needs(&need.recogniser).load);
         let ready = now.0.saturating_add(ready_in);
         let works = works(need, ready_in);
         let wished = works.map_or(u64::MAX, |works| ready.saturating_add(works));

@@ -46,9 +46,12 @@ impl Harness {
                 recognisers: vec![Recogniser {
                     name: "noop".into(),
                     digest: Vec::new(),
+                    concurrency: 0,
+                    resources: Default::default(),
                 }],
                 version: String::new(),
                 up: 0,
+                platform: None,
             })),
         );
         let Reply::Joined { worker } = reply else {

@@ -20,9 +20,12 @@ pub(super) fn join(log: &mut Log, region: &str, slots: u32) -> WorkerId {
         recognisers: vec![Recogniser {
             name: "shelf".into(),
             digest: Vec::new(),
+            concurrency: 0,
+            resources: Default::default(),
         }],
         version: String::new(),
         up: 0,
+        platform: None,
     })));
     match reply {
         Reply::Joined { worker } => worker,

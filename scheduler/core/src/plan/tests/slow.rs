@@ -28,6 +28,8 @@ fn urgent_slow_photos_find_room_on_a_worker_that_is_busy_with_quick_ones() {
     let recogniser = |name: &str| Recogniser {
         name: name.into(),
         digest: Vec::new(),
+        concurrency: 0,
+        resources: Default::default(),
     };
     let joined = log.apply(Command::WorkerJoined(Box::new(Join {
         name: "w".into(),
@@ -38,6 +40,7 @@ fn urgent_slow_photos_find_room_on_a_worker_that_is_busy_with_quick_ones() {
         recognisers: vec![recogniser("quick"), recogniser("slow")],
         version: String::new(),
         up: 0,
+        platform: None,
     })));
     let Reply::Joined { worker } = joined else {
         panic!("{joined:?}")
@@ -108,9 +111,12 @@ fn photos_that_wait_for_their_source_keep_no_others_away() {
         recognisers: vec![Recogniser {
             name: "shelf".into(),
             digest: Vec::new(),
+            concurrency: 0,
+            resources: Default::default(),
         }],
         version: String::new(),
         up: 0,
+        platform: None,
     })));
     let Reply::Joined { worker } = joined else {
         panic!("{joined:?}")

@@ -33,9 +33,12 @@ impl Shop {
                 recognisers: vec![Recogniser {
                     name: "noop".into(),
                     digest: Vec::new(),
+                    concurrency: 0,
+                    resources: Default::default(),
                 }],
                 version: String::new(),
                 up: 0,
+                platform: None,
             })));
         }
         let running = log

@@ -43,21 +43,14 @@ impl State {
         first: u64,
         photos: &Photos,
     ) -> Result<(), CommandError> {
-        if photos
-            .iter()
-            .any(|uri| uri.starts_with(rebound_proto::UploadUri::PREFIX))
-        {
-            return Err(CommandError::Invalid {
-                field: "photos.uri",
-                why: "only its own job reads an uploaded photo; upload it again under another id".to_owned(),
-            });
-        }
         let is_confined = self.is_confined(environment);
         if self.places.is_empty() && !is_confined {
             return Ok(());
         }
         let env = self.environments.find(environment);
-        for (at, uri) in (0u64..).zip(photos.iter()) {
+        // The URI of an upload names no environment, so it is always one of the job's own.
+        let is_elsewhere = |(_, uri): &(u64, &str)| !uri.starts_with(rebound_proto::UploadUri::PREFIX);
+        for (at, uri) in (0u64..).zip(photos.iter()).filter(is_elsewhere) {
             let location = Location::of(uri);
             let owner = location.as_ref().and_then(|one| self.owner_of(&one.key));
             let may_stray =

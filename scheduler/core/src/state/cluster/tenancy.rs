@@ -27,8 +27,9 @@ impl State {
         };
         let record = self.specs.get(spec);
         let is_held = |record: &Spec| record.held_until.is_some() && self.held_until(spec).is_some();
-        record.is_some_and(|record| worker.could_run(record) && !is_held(record))
-            && self.allows(home, &worker.pool.region)
+        record.is_some_and(|record| {
+            worker.could_run(record) && !is_held(record) && self.recognisers.gets_photos(record)
+        }) && self.allows(home, &worker.pool.region)
     }
 
     /// True if the worker's machine was bought for another environment than the spec's. A tenant must not learn about

@@ -258,18 +258,24 @@ impl State {
         let id = id.clone();
         self.machines.count_used(&id, money);
         self.jobs.count_cost(ended.env, ended.job, money);
+        self.count_version_cost(ended.env, ended.job, money);
         self.count_spot_saving(ended.env, &id, money);
         self.charge(ended.env, money, money);
     }
 
-    /// The machine time that attempts took, in µs: the sum of their durations, divided by the machine's number of
-    /// slots. Successful attempts are charged at least the instance type's measured time per photo, on average. This
+    /// The machine time that attempts took, in µs: the sum of their durations, divided by how many the machine makes at
+    /// a time. Successful attempts are charged at least the instance type's measured time per photo, on average. This
     /// minimum is for simulations that run faster than real time, where agents report durations that are too short.
     fn machine_time(&self, ended: &EndedAttempts, machine: &Machine) -> u64 {
-        let slots = self
-            .workers
-            .get(ended.worker)
-            .map_or(1, |one| one.join.slots.max(1));
+        let job = self
+            .jobs
+            .get_in(ended.env, ended.job)
+            .filter(|_| self.version() >= crate::version::PUSH);
+        let spec = job.and_then(|job| self.specs.get(job.spec));
+        let join = self.workers.get(ended.worker).map(|worker| &worker.join);
+        let slots = join.map_or(1, |join| {
+            spec.map_or(join.slots.max(1), |spec| join.parallel(spec))
+        });
         let each = ended
             .rows
             .iter()

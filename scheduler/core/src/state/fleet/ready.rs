@@ -144,12 +144,15 @@ impl State {
             .get(ended.worker)
             .map_or(1, |one| u64::from(one.join.slots));
         let name = self.recogniser_of(ended);
-        // The time to load the model is what the first photos took beyond the usual time. So it can be computed only if
-        // the instance type's speed has been measured.
-        if let Some(speed) = self.measures.get(&name, &pool.instance_type) {
-            let photos = ended.rows.len().max(slots);
-            let first = context.at.0.saturating_sub(given.0);
-            let load = first.saturating_sub(speed.us_per_photo.saturating_mul(photos));
+        // The time to load the model is what the first photos took beyond the usual time.
+        let speed = self.measures.get(&name, &pool.instance_type);
+        let usual = speed.map_or(0, |speed| {
+            speed.us_per_photo.saturating_mul(ended.rows.len().max(slots))
+        });
+        let first = context.at.0.saturating_sub(given.0);
+        let load = first.saturating_sub(usual);
+        // The time of a pushed version says nothing about the pool.
+        if !self.record_version_load(ended.env, ended.job, load) && speed.is_some() {
             self.pools
                 .record_warm_up(&pool, WarmUp { first, load }, context.at);
         }

@@ -70,6 +70,9 @@ impl State {
         if !worker.join.has_recogniser(spec) {
             return Err("the worker has no such recogniser");
         }
+        if !self.recognisers.gets_photos(spec) {
+            return Err("its version is on trial or broken");
+        }
         if !self.allows(env, &worker.join.pool.region) {
             return Err("the worker is where its environment's photos may not go");
         }

@@ -120,6 +120,7 @@ impl State {
         let (job, pages) = self.jobs.remove(env, id);
         *rows = rows.saturating_sub(1 + pages);
         self.specs.release(env, job.spec);
+        self.answer_jobs.remove(&(env, id));
         let mut counts = self.environments.counts_mut(env);
         counts.succeeded -= job.succeeded;
         counts.failed -= job.failed;
@@ -263,9 +264,12 @@ mod tests {
             recognisers: vec![Recogniser {
                 name: "noop".into(),
                 digest: Vec::new(),
+                concurrency: 0,
+                resources: Default::default(),
             }],
             version: String::new(),
             up: 0,
+            platform: None,
         };
         let Ok(Reply::Joined { worker }) = log.apply(Command::WorkerJoined(Box::new(join))).0 else {
             panic!("it joins")
@@ -301,6 +305,8 @@ mod tests {
             fence: Fence(log.0.applied()),
             cause: Some(Cause::Released),
             rows: rows.finish(),
+            logs: Vec::new(),
+            version: None,
         };
         let results = vec![report];
         log.apply(Command::RecordResults { worker, results }).0.unwrap();

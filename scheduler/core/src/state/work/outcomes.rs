@@ -2,14 +2,15 @@
 //! with the current fence. Each task gets at most one final outcome. Start with [`State::record_results`].
 
 use bytes::Bytes;
+use rebound_proto::answer_file;
 
 use super::jobs::TaskEnd;
 use super::retries::Retry;
 use super::runs::{Run, RunKey};
 use crate::command::TaskResults;
 use crate::event::{Cause, Fact, Verdict};
-use crate::records::kept::{AttemptRecord, ResultsRecord};
-use crate::records::key::{attempt_key, result_key};
+use crate::records::kept::{AttemptRecord, LogRecord, ResultsRecord};
+use crate::records::key::{attempt_key, log_key, result_key};
 use crate::records::rows::{Row, Rows};
 use crate::records::table::encode;
 use crate::reply::{CommandError, Reply, RunVerdict};
@@ -25,6 +26,7 @@ pub(crate) struct EndedAttempts {
     pub worker: WorkerId,
     pub cause: Option<Cause>,
     pub rows: Rows,
+    version: Option<[u8; 4]>,
 }
 
 /// An attempt that ended without a result.
@@ -72,6 +74,8 @@ impl State {
         {
             let count = report.end().min(key.last + 1) - at;
             let ended = ended_of(report, env, run.worker, at, count);
+            self.keep_logs(context, report, &ended);
+            self.watch_version(context, &ended);
             self.end_run(context, key, &ended);
             return (count, Verdict::Recorded);
         }
@@ -88,6 +92,31 @@ impl State {
         };
         context.emit(env.unwrap_or_default(), Some(job), fact);
         (1, verdict)
+    }
+
+    /// Keeps what the recogniser has printed during these attempts of a report.
+    fn keep_logs(&mut self, context: &mut Context, report: &TaskResults, ended: &EndedAttempts) {
+        let logs = report.logs.iter().skip((ended.first - report.first) as usize);
+        for (task, text) in (ended.first..ended.first + ended.rows.len()).zip(logs) {
+            if text.is_empty() {
+                continue;
+            }
+            let record = LogRecord {
+                worker: ended.worker,
+                cause: ended.cause,
+                at: context.at,
+                text: text.clone(),
+            };
+            let (key, value) = (
+                log_key(ended.env, ended.job, task, context.index),
+                encode(&record),
+            );
+            self.jobs
+                .get_mut(ended.env, ended.job)
+                .expect("a run's job")
+                .keep(&key, &value);
+            context.kept.push((key, value));
+        }
     }
 
     /// The verdict on a result that is not of the current attempt: already recorded, or stale.
@@ -118,7 +147,7 @@ impl State {
                 .runs
                 .of_task(ended.env, ended.job, task)
                 .expect("held by one run");
-            self.fail(context, key, &run, ended.fence, task, cause, row);
+            self.fail(context, key, &run, ended.version, task, cause, row);
         }
     }
 
@@ -129,7 +158,7 @@ impl State {
         context: &mut Context,
         key: RunKey,
         run: &Run,
-        fence: Fence,
+        version: Option<[u8; 4]>,
         task: u64,
         cause: Cause,
         row: Row,
@@ -159,10 +188,11 @@ impl State {
                 env: key.env,
                 job: key.job,
                 first: task,
-                fence,
+                fence: run.fence,
                 worker: run.worker,
                 cause: Some(cause),
                 rows: Rows::one(row),
+                version,
             };
             self.end_tasks(context, key, &ended);
         } else {
@@ -225,6 +255,7 @@ impl State {
             worker: lost.worker,
             cause: Some(Cause::Dropped),
             rows: Rows::one(row),
+            version: None,
         };
         self.end_tasks(context, key, &ended);
     }
@@ -255,6 +286,7 @@ impl State {
         };
         drop(counts);
         emit_recorded(context, ended);
+        self.judge_trial(context, env, id, Some(ended));
         self.finish_if_ended(context, env, id);
         self.requeue(env, id);
     }
@@ -266,7 +298,12 @@ impl State {
             cause: ended.cause,
             recorded: context.at,
             rows: ended.rows.clone(),
+            version: ended.version,
         };
+        // Only agents that name their version make such results. These are short, so they are never compressed.
+        if ended.version.is_some() && ended.rows.iter().any(|row| answer_file(row.output).is_some()) {
+            self.answer_jobs.insert((ended.env, ended.job), ());
+        }
         let (key, value) = (result_key(ended.env, ended.job, ended.first), encode(&record));
         let job = self.jobs.get_mut(ended.env, ended.job).expect("a known job");
         job.keep(&key, &value);
@@ -345,7 +382,7 @@ impl State {
         for (key, run) in self.runs.of_worker(worker) {
             for task in run.first..=key.last {
                 let (now_key, now) = self.runs.of_task(key.env, key.job, task).expect("still held");
-                self.fail(context, now_key, &now, now.fence, task, Cause::WorkerLost, row);
+                self.fail(context, now_key, &now, None, task, Cause::WorkerLost, row);
                 freed += 1;
             }
         }
@@ -363,6 +400,7 @@ fn ended_of(report: &TaskResults, env: EnvId, worker: WorkerId, at: u64, count: 
         worker,
         cause: report.cause,
         rows: report.rows.slice(at - report.first, count),
+        version: report.version,
     }
 }
 

@@ -120,6 +120,7 @@ impl State {
             worker: WorkerId(0),
             cause: Some(Cause::Dropped),
             recorded: context.at,
+            version: None,
             rows: rows.finish(),
         };
         self.jobs.set_ends(env, id, first, count, TaskEnd::Failed);

@@ -1,5 +1,6 @@
 //! Commands of clients: open a job, append photos, close and cancel it.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use super::jobs::{AppendRecord, Job, Phase, bytes_of, bytes_of_job};
@@ -29,6 +30,17 @@ impl State {
         if let Some(job) = self.known_photo(env, open)? {
             return self.opened_before(env, job, true);
         }
+        self.open_new(context, env, open, None)
+    }
+
+    /// Opens a job that no earlier request has opened. Without a `spec`, it gets the one that `open` asks for.
+    pub(super) fn open_new(
+        &mut self,
+        context: &mut Context,
+        env: EnvId,
+        open: &Open,
+        spec: Option<Spec>,
+    ) -> Result<Reply, CommandError> {
         let settings = &self.meta().settings;
         let (open_for, jobs_max) = (settings.open_for, settings.jobs_max);
         let tasks_max = settings.tasks_per_job_max;
@@ -53,6 +65,15 @@ impl State {
             });
         }
         let visit = self.visit_for(env, &open.labels, context.at)?;
+        let of_visit = visit.as_ref().map(|id| {
+            self.visit(env, id)
+                .map(|visit| visit.version.clone())
+                .unwrap_or_default()
+        });
+        let mut spec = spec.map_or_else(
+            || self.complete_spec(env, &open.spec, of_visit.as_deref()),
+            |spec| Ok(Cow::Owned(spec)),
+        )?;
         self.check_job_quota(env)?;
         self.check_photo_quota(env, open.photos.len())?;
         let bytes = bytes_of_job(open);
@@ -66,14 +87,12 @@ impl State {
             what: "different specs",
         };
         let held_until = self.holds_until(env);
-        let held = held_until.map(|_| Spec {
-            held_until,
-            ..open.spec.clone()
-        });
-        let spec = self
-            .specs
-            .acquire(env, held.as_ref().unwrap_or(&open.spec), context.index)
-            .ok_or(too_many)?;
+        if held_until.is_some() {
+            spec.to_mut().held_until = held_until;
+        }
+        let version =
+            (spec.pushed.is_some() && !open.spec.recogniser.contains('@')).then(|| spec.recogniser.clone());
+        let spec = self.specs.acquire(env, &spec, context.index).ok_or(too_many)?;
         let id = JobId(context.id);
         let (priority, deadline) = self.visit_terms(env).resolve(open);
         let job = Job {
@@ -111,6 +130,9 @@ impl State {
         self.jobs.add_live_bytes(env, id, bytes);
         self.environments.count_job(env, true);
         self.join_visit(context, env, id, visit);
+        if let Some(version) = version {
+            self.keep_visit_version(env, id, version);
+        }
         self.record_photo(context, env, id, open);
         context.emit(
             env,
@@ -415,6 +437,7 @@ impl State {
         drop(counts);
         self.requeue(env, id);
         self.visit_job_ended(env, id);
+        self.judge_trial(context, env, id, None);
         context.emit(
             env,
             Some(id),

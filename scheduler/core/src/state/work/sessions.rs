@@ -16,12 +16,14 @@ impl State {
         join: &Join,
     ) -> Result<Reply, CommandError> {
         self.check_not_revoked(&join.name, None)?;
+        if self.version() >= crate::version::PUSH {
+            self.recognisers.note_installed(join, context.at);
+        }
         if let Some(earlier) = self.workers.named(&join.name) {
-            let same = self
-                .workers
-                .get(earlier)
-                .is_some_and(|worker| worker.join == *join);
-            if same {
+            let known = self.workers.get_mut(earlier).expect("a live session");
+            // A worker that joined before the cluster knew of pushed versions now says what it offers to them.
+            if known.join == *join || known.join == join.clone().before_push() {
+                known.join = join.clone();
                 // The same agent process asked twice to join: its first session continues.
                 return Ok(Reply::Joined { worker: earlier });
             }

@@ -1,6 +1,7 @@
 //! Explains why a job waits. See [`State::waiting_for`].
 
 use super::jobs::Job;
+use super::recognisers::Status;
 use crate::state::State;
 
 impl State {
@@ -16,6 +17,19 @@ impl State {
         let Some(spec) = self.specs.get(job.spec) else {
             return "";
         };
+        let version = spec
+            .pushed
+            .and_then(|pushed| self.recognisers.get(&pushed.version));
+        match version
+            .filter(|_| !self.recognisers.gets_photos(spec))
+            .map(|version| &version.status)
+        {
+            Some(Status::Broken(_)) => {
+                return "its version has failed its trial; push it again, or rerun the job with another";
+            }
+            Some(_) => return "its version is on trial",
+            None => {}
+        }
         let mut workers = self
             .workers
             .iter_live()
@@ -33,6 +47,9 @@ impl State {
             };
         }
         let mut with = workers.filter(|join| join.has_recogniser(spec)).peekable();
+        if with.peek().is_none() && version.is_some() {
+            return "no worker can run its version: it needs the architecture, a new agent, and for a program bubblewrap";
+        }
         if with.peek().is_none() {
             return "no worker has its recogniser";
         }

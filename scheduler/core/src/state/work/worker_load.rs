@@ -69,7 +69,7 @@ pub(crate) fn in_use(state: &State, worker: WorkerId) -> Resources {
             continue;
         };
         let count = u32::try_from(key.last - run.first + 1).unwrap_or(u32::MAX);
-        sum = sum.plus(&spec.resources.times(count));
+        sum = sum.plus(&spec.photo_resources().times(count));
     }
     sum
 }

@@ -189,6 +189,7 @@ mod tests {
                 recognisers: Vec::new(),
                 version: String::new(),
                 up: 0,
+                platform: None,
             };
             workers.join(WorkerId(id), join, Time(id));
             workers.end(WorkerId(id), SessionState::Left, "", Time(id));

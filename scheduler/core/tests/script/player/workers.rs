@@ -125,10 +125,13 @@ fn hello(stage: &mut Stage, command: &Command) -> Played {
             .map(|name| Recogniser {
                 name: name.into(),
                 digest: Vec::new(),
+                concurrency: 0,
+                resources: Default::default(),
             })
             .collect(),
         version: "test".into(),
         up: 0,
+        platform: None,
     };
     match stage.workers.get_mut(worker) {
         // The same agent process connects again, so it keeps its earlier join request.

@@ -178,6 +178,7 @@ impl Cluster {
             recognisers: Vec::new(),
             version: "1".into(),
             up: 0,
+            platform: None,
         };
         assert!(self.apply(Command::WorkerJoined(Box::new(join))));
         self.commit(workers::judge(&self.view()));

@@ -306,6 +306,7 @@ fn jobs_machines_users_and_documents_have_their_words() {
         recognisers: Vec::new(),
         version: String::new(),
         up: 0,
+        platform: None,
     };
     let quota = SetQuota {
         name: "north".into(),

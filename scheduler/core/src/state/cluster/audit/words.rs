@@ -114,6 +114,7 @@ pub(super) fn of(
         Command::Delegated { command } => return of(state, command, reply),
         Command::SignIn { hash } => ("link.redeem", format!("id {}", secret_id(hash))),
         Command::SignOut { user, .. } => ("session.end", holder(user)),
+        Command::Recogniser(command) => command.words(),
         Command::Revoke { what } => match what {
             Revocation::Worker(machine) => ("worker.revoke", format!("worker {machine}")),
             Revocation::Secret(hash) => ("token.revoke", format!("id {}", secret_id(hash))),

@@ -58,7 +58,7 @@ impl Jobs {
     }
 
     /// The jobs that have not ended. None of them is packed.
-    pub(crate) fn live(&self) -> impl Iterator<Item = (EnvId, JobId, &Job)> {
+    pub fn live(&self) -> impl Iterator<Item = (EnvId, JobId, &Job)> {
         let live = self.table.loose().filter(|(_, job)| job.phase.is_live());
         live.map(|(&(env, id), job)| (env, id, job))
     }

@@ -156,6 +156,8 @@ impl State {
             recogniser: open.recogniser.as_str().into(),
             ..new
         };
+        let version = self.version_label(env, self.visit_recogniser(env, &new)).into();
+        let new = Visit { version, ..new };
         let id = if open.id.is_empty() {
             let mut namesakes = self.named(env, &new.name, Some(&new.store));
             if let Some((id, _)) = namesakes.find(|(_, visit)| visit.date == new.date && !visit.archived) {
@@ -176,6 +178,13 @@ impl State {
         };
         self.create_visit(context, (env, id.clone()), new);
         Ok(id)
+    }
+
+    /// Has later photos of a job's visit read by the same version, also after its name has come to mean another.
+    pub(crate) fn keep_visit_version(&mut self, env: EnvId, job: JobId, version: String) {
+        if let Some(key) = self.visit_of(env, job) {
+            self.update_visit(&key, |visit| visit.version = version.into());
+        }
     }
 
     fn create_visit(&mut self, context: &mut Context, key: VisitKey, mut visit: Visit) {

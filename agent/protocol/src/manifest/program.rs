@@ -1,0 +1,164 @@
+//! The sections of a manifest for the kinds that run a program.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use serde::Deserialize;
+
+use super::ManifestError;
+use super::check::in_range;
+
+/// Maximum number of photos that one server takes at a time.
+pub const MAX_CONCURRENCY: u32 = 64;
+
+/// Maximum number of secrets of a recogniser.
+pub const MAX_SECRETS: usize = 16;
+
+/// The secret `NAME` comes from the environment variable with this prefix before its name.
+pub const SECRET_PREFIX: &str = "REBOUND_SECRET_";
+
+/// Least and greatest length of a secret, in bytes. A shorter one could not be told from other text, and so not hidden.
+pub const SECRET_BYTES: std::ops::RangeInclusive<usize> = 8..=4096;
+
+/// The manifest's section `[command]`: a recogniser that runs any program. The program gets the photo's path as its
+/// last argument. It must print one JSON value, unless `silent` is set, and exit with status 0.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CommandSettings {
+    /// The program, followed by its first arguments. It runs in the recogniser's folder. Its path must be absolute,
+    /// unless the recogniser is pushed.
+    #[serde(default)]
+    pub program: Vec<PathBuf>,
+    /// Limit of the program's address space, in MiB; absent: no limit.
+    pub max_memory_mib: Option<u64>,
+    /// True: the program's output is ignored, and exit status 0 means success, with the result `null`.
+    #[serde(default)]
+    pub silent: bool,
+}
+
+impl CommandSettings {
+    pub(super) fn check(&self, file: &Path, is_pushed: bool) -> Result<(), ManifestError> {
+        if !is_pushed && !self.program.first().is_some_and(|program| program.is_absolute()) {
+            let fix = "give the program's absolute path, then its arguments";
+            return Err(ManifestError::new(
+                file,
+                "command.program",
+                "names no program",
+                fix,
+            ));
+        }
+        let memory = self.max_memory_mib.unwrap_or(1);
+        in_range(file, "command.max_memory_mib", memory, 1, 1 << 20)
+    }
+}
+
+/// The manifest's section `[server]`: a program that loads once, and then answers over HTTP.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ServerSettings {
+    /// The program, followed by its arguments. `$PORT` in them stands for the port on which it must listen.
+    pub program: Vec<PathBuf>,
+    /// How many photos it gets at a time.
+    pub concurrency: u32,
+    /// The photo in the recogniser's folder on which it is tried.
+    pub sample: Option<PathBuf>,
+    /// The port of a program that does not read `$PORT`.
+    pub port: Option<u16>,
+    /// The path that answers `GET` with 200 once the model is loaded.
+    pub ping_path: String,
+    /// The path that gets each photo by `POST`.
+    pub path: String,
+    /// If set, the photo is sent as a file in this field of a form, and not as the request's whole body.
+    pub form_field: Option<String>,
+    /// Further environment variables of the program. `$PORT` stands for the port here too.
+    pub env: BTreeMap<String, String>,
+}
+
+impl Default for ServerSettings {
+    fn default() -> Self {
+        Self {
+            program: Vec::new(),
+            concurrency: 1,
+            sample: None,
+            port: None,
+            ping_path: "/ping".to_owned(),
+            path: "/invocations".to_owned(),
+            form_field: None,
+            env: BTreeMap::new(),
+        }
+    }
+}
+
+impl ServerSettings {
+    pub(super) fn check(&self, file: &Path, is_pushed: bool) -> Result<(), ManifestError> {
+        let wrong = |field: &str, problem: &str, fix: &str| {
+            Err(ManifestError::new(file, &format!("server.{field}"), problem, fix))
+        };
+        if !is_pushed && self.program.is_empty() {
+            return wrong(
+                "program",
+                "names no program",
+                "give the program, then its arguments",
+            );
+        }
+        for (field, path) in [("ping_path", &self.ping_path), ("path", &self.path)] {
+            if !path.starts_with('/') || !path.bytes().all(|byte| byte.is_ascii_graphic()) {
+                return wrong(field, "is not a path", "begin it with /, and use no spaces");
+            }
+        }
+        let is_inside = |path: &PathBuf| path.components().all(|part| matches!(part, Component::Normal(_)));
+        if !self.sample.as_ref().is_none_or(is_inside) {
+            return wrong(
+                "sample",
+                "leads outside",
+                "name a file in the recogniser's folder",
+            );
+        }
+        if !self.form_field.as_deref().is_none_or(is_variable) {
+            return wrong("form_field", "is not a name", "use letters, digits and _");
+        }
+        if !self.env.keys().all(|name| is_variable(name)) {
+            return wrong("env", "has a key that is not a name", "use letters, digits and _");
+        }
+        in_range(
+            file,
+            "server.port",
+            self.port.unwrap_or(1).into(),
+            1,
+            u16::MAX.into(),
+        )?;
+        let (concurrency, max) = (self.concurrency.into(), MAX_CONCURRENCY.into());
+        in_range(file, "server.concurrency", concurrency, 1, max)
+    }
+}
+
+pub(super) fn check_secrets(file: &Path, names: &[String]) -> Result<(), ManifestError> {
+    if let Some(name) = names.iter().find(|name| !is_variable(name)) {
+        let fix = format!("give only names, and put each value into the variable {SECRET_PREFIX}NAME");
+        // The text may be the secret itself.
+        let problem = format!("an entry of {} bytes is not a name", name.len());
+        return Err(ManifestError::new(file, "secrets", problem, fix));
+    }
+    in_range(file, "secrets", names.len() as u64, 0, MAX_SECRETS as u64)
+}
+
+/// The values of these secrets, from this process's environment. The error says which one is missing or unfit.
+pub fn read_secrets(names: &[String]) -> Result<BTreeMap<String, String>, String> {
+    let read = |name: &String| match std::env::var(format!("{SECRET_PREFIX}{name}")) {
+        Ok(value) if SECRET_BYTES.contains(&value.len()) => Ok((name.clone(), value)),
+        Ok(_) => Err(format!(
+            "the secret in {SECRET_PREFIX}{name} must have {} to {} bytes",
+            SECRET_BYTES.start(),
+            SECRET_BYTES.end()
+        )),
+        Err(_) => Err(format!(
+            "the manifest names the secret {name}: put its value into the variable {SECRET_PREFIX}{name}"
+        )),
+    };
+    names.iter().map(read).collect()
+}
+
+fn is_variable(name: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    (1..=64).contains(&name.len()) && name.bytes().all(is_plain)
+}

@@ -1,0 +1,268 @@
+//! Recognisers of kind `server`: a program that loads its model once, and answers over HTTP. Start with [`run`].
+//!
+//! The contract is SageMaker's: `GET /ping` until the model is loaded, then `POST /invocations` for each photo. When the
+//! program ends or hangs, this process does not start it again. It answers all further requests with
+//! [`FailureCause::Released`], and the agent starts another process.
+
+mod exchange;
+mod process;
+
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use rebound_agent_protocol::frame::{
+    self, Action, FAILURE_LOG_BYTES, Failure, FailureCause, FrameError, FromChild, Reply, Request,
+    SUCCESS_LOG_BYTES,
+};
+use rebound_agent_protocol::manifest::{Manifest, ServerSettings};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::ChildArgs;
+use super::child::{ready, time_limit};
+use super::setting::Setting;
+use exchange::{Answer, Client, ExchangeError};
+use process::{End, Process};
+
+/// How long a server gets between SIGTERM and SIGKILL.
+pub const TERMINATE_GRACE: Duration = Duration::from_secs(10);
+
+/// The pause between two questions whether the model is loaded.
+const PING_EVERY: Duration = Duration::from_millis(50);
+
+/// The pause before a busy server gets the photo again.
+const BUSY_PAUSE: Duration = Duration::from_millis(250);
+
+/// After a broken connection: how long to wait for the program's end, which would explain it.
+const END_WITHIN: Duration = Duration::from_secs(1);
+
+/// The port of a pushed server whose manifest and image name none.
+const SAGEMAKER_PORT: u16 = 8080;
+
+/// Starts the server, and answers the requests on stdin until that is closed. Then ends the server.
+pub(super) fn run(
+    manifest: &Manifest,
+    settings: &ServerSettings,
+    args: &ChildArgs,
+    output: &mut File,
+) -> Result<(), Fatal> {
+    let (begun, stamp) = (Instant::now(), manifest.stamp());
+    manifest.verify_files().map_err(|error| error.to_string())?;
+    let setting = Setting::new(manifest, args)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
+    runtime.block_on(async {
+        let port = port(manifest, settings).map_err(|error| format!("it gets no port: {error}"))?;
+        let server = Server {
+            manifest,
+            client: Client::new(settings, port, &setting)?,
+            process: Process::start(manifest, settings, port, &setting)?,
+        };
+        let mut requests = requests();
+        let work = async {
+            tokio::select! {
+                loaded = server.load() => loaded?,
+                _ = requests.recv() => return Ok(()),
+            }
+            if manifest.stamp() != stamp {
+                return Err("its files were replaced while it loaded".to_owned().into());
+            }
+            // An error means that the agent is gone.
+            if frame::write(output, &ready(manifest, begun)).is_ok() {
+                let _ = server.serve(&mut requests, output).await;
+            }
+            Ok(())
+        };
+        let ended = server.process.watch_during(work).await;
+        server.process.watch_during(server.process.terminate()).await;
+        ended
+    })
+}
+
+/// Why a recogniser does not load.
+pub(super) struct Fatal {
+    pub message: String,
+    /// What its program has printed.
+    pub log: String,
+}
+
+impl From<String> for Fatal {
+    fn from(message: String) -> Fatal {
+        let log = String::new();
+        Fatal { message, log }
+    }
+}
+
+fn port(manifest: &Manifest, settings: &ServerSettings) -> io::Result<u16> {
+    match (settings.port, &manifest.package) {
+        (Some(port), _) => Ok(port),
+        (None, Some(package)) => Ok(package.port.unwrap_or(SAGEMAKER_PORT)),
+        (None, None) => Ok(std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port()),
+    }
+}
+
+/// The requests on stdin. They end when it is closed.
+fn requests() -> mpsc::UnboundedReceiver<Request> {
+    let (sender, requests) = mpsc::unbounded_channel();
+    std::thread::spawn(move || {
+        let mut input = BufReader::new(io::stdin().lock());
+        while let Ok(Some(request)) = frame::read(&mut input)
+            && sender.send(request).is_ok()
+        {}
+    });
+    requests
+}
+
+struct Server<'a> {
+    manifest: &'a Manifest,
+    client: Client<'a>,
+    process: Process<'a>,
+}
+
+impl Server<'_> {
+    /// Waits until the model is loaded.
+    async fn load(&self) -> Result<(), Fatal> {
+        let (limit, mut last) = (self.manifest.load_timeout(), String::new());
+        let ping = async {
+            while let Err(why) = self.client.ping().await {
+                last = why;
+                sleep(PING_EVERY).await;
+            }
+        };
+        let waited = tokio::select! {
+            waited = timeout(limit, ping) => waited.map_err(|_| None),
+            end = self.process.ended() => Err(Some(end)),
+        };
+        let what = match waited {
+            Ok(()) => return Ok(()),
+            Err(Some(end)) => format!("{end} while it loaded"),
+            Err(None) => format!("the server was not ready within {} ms: {last}", limit.as_millis()),
+        };
+        let printed = self.process.printed();
+        Err(Fatal {
+            message: printed.explain(&what, 0),
+            log: printed.text(0, FAILURE_LOG_BYTES),
+        })
+    }
+
+    async fn serve(
+        &self,
+        requests: &mut mpsc::UnboundedReceiver<Request>,
+        output: &mut File,
+    ) -> Result<(), FrameError> {
+        // The first photo's log also has what the program printed while it loaded.
+        let (mut answers, mut first) = (FuturesUnordered::new(), Some(0));
+        loop {
+            tokio::select! {
+                request = requests.recv() => {
+                    let Some(request) = request else { return Ok(()) };
+                    let from = first.take().unwrap_or_else(|| self.process.printed().end());
+                    answers.push(self.answer(request, from));
+                }
+                Some(reply) = answers.next() => frame::write(output, &FromChild::Reply(reply))?,
+            }
+        }
+    }
+
+    /// `from` is the position in the program's output at which the photo's log begins.
+    async fn answer(&self, request: Request, from: u64) -> Reply {
+        let photo = match self.read_photo(&request) {
+            Ok(photo) => photo,
+            Err(failure) => return self.reply(&request, Err(failure), String::new()),
+        };
+        let _guard = self.process.guard_against_quotes(&photo);
+        let outcome = self.invoke(&request, &photo).await;
+        let printed = self.process.printed();
+        let kept = if outcome.is_ok() {
+            SUCCESS_LOG_BYTES
+        } else {
+            FAILURE_LOG_BYTES
+        };
+        let outcome =
+            outcome.map_err(|failure| Failure::new(failure.cause, printed.explain(&failure.message, from)));
+        self.reply(&request, outcome, printed.text(from, kept))
+    }
+
+    fn reply(&self, request: &Request, outcome: Result<Answer, Failure>, log: String) -> Reply {
+        let file = outcome.as_ref().ok().and_then(|answer| answer.file.clone());
+        Reply {
+            log,
+            file,
+            is_last: self.process.has_ended(),
+            ..Reply::new(request.id, outcome.map(|answer| answer.result))
+        }
+    }
+
+    fn read_photo(&self, request: &Request) -> Result<bytes::Bytes, Failure> {
+        if self.process.has_ended() {
+            return Err(Failure::new(
+                FailureCause::Released,
+                "the server had ended before",
+            ));
+        }
+        if request.action != Action::Recognise {
+            return Err(Failure::recogniser(
+                "a recogniser of kind server uses no pictures",
+            ));
+        }
+        super::photo::check_file(&request.path, request.max_photo_bytes)?;
+        let photo = std::fs::read(&request.path);
+        Ok(photo
+            .map_err(|error| Failure::fetch(format!("the photo cannot be read: {error}")))?
+            .into())
+    }
+
+    /// Has the server read the photo within its time limit.
+    async fn invoke(&self, request: &Request, photo: &bytes::Bytes) -> Result<Answer, Failure> {
+        let (limit, mut is_busy) = (time_limit(request, self.manifest), false);
+        let exchange = async {
+            loop {
+                is_busy = false;
+                match self.client.invoke(request, photo).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(ExchangeError::Busy) => {
+                        is_busy = true;
+                        sleep(BUSY_PAUSE).await;
+                    }
+                    Err(ExchangeError::Refused { cause, what, body }) => {
+                        self.process.note(&body);
+                        return Err(Failure::new(cause, what));
+                    }
+                    Err(ExchangeError::Broken { is_deaf, why }) => {
+                        sleep(END_WITHIN).await;
+                        if is_deaf {
+                            self.process.kill();
+                        }
+                        return Err(Failure::recogniser(format!("the server gave no answer: {why}")));
+                    }
+                }
+            }
+        };
+        let ended = tokio::select! {
+            biased;
+            outcome = timeout(limit, exchange) => outcome.map_err(|_| None),
+            end = self.process.ended() => Err(Some(end)),
+        };
+        let limit = limit.as_millis();
+        let (cause, what) = match ended {
+            Ok(outcome) => return outcome,
+            Err(Some(end @ End::Killed)) => (FailureCause::Released, end.to_string()),
+            Err(Some(end)) => (FailureCause::Crashed, format!("{end} while it held this photo")),
+            Err(None) if is_busy => (
+                FailureCause::Recogniser,
+                format!("the server was busy for {limit} ms"),
+            ),
+            Err(None) => {
+                self.process.kill();
+                (
+                    FailureCause::Timeout,
+                    format!("no answer within {limit} ms; the server was ended"),
+                )
+            }
+        };
+        Err(Failure::new(cause, what))
+    }
+}

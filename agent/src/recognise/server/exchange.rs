@@ -1,0 +1,223 @@
+//! The HTTP requests to a recogniser's server, and what its answers mean. Start with [`Client`].
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use percent_encoding::utf8_percent_encode;
+use rebound_agent_protocol::frame::{AnswerFile, FailureCause, MAX_RESULT_BYTES, Request};
+use rebound_agent_protocol::manifest::ServerSettings;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::{RequestBuilder, Response};
+use ring::digest::{SHA256, digest};
+use serde_json::Value;
+
+use crate::recognise::child::parameters;
+use crate::recognise::printed::IN_URLS;
+use crate::recognise::setting::Setting;
+
+/// Largest answer, in bytes: the largest file of the file store.
+const MAX_ANSWER_BYTES: usize = 256 << 20;
+
+/// Longest content type that a result repeats, in bytes.
+const MAX_CONTENT_TYPE_BYTES: usize = 128;
+
+/// Time limit of one question whether the model is loaded. Some servers accept a connection long before they read it.
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+const BINARY: &str = "application/octet-stream";
+
+/// What a server has made of a photo.
+pub struct Answer {
+    /// The answer, or an [`AnswerFile`].
+    pub result: Value,
+    pub file: Option<PathBuf>,
+}
+
+/// Why an exchange has no [`Answer`].
+pub enum ExchangeError {
+    /// The server wants the photo again later.
+    Busy,
+    /// The server has answered with an error, or with something unusable. `body` is for the log.
+    Refused {
+        cause: FailureCause,
+        what: String,
+        body: Vec<u8>,
+    },
+    /// The connection has failed. `is_deaf`: nothing listens on the port any more.
+    Broken { is_deaf: bool, why: String },
+}
+
+impl From<reqwest::Error> for ExchangeError {
+    fn from(error: reqwest::Error) -> ExchangeError {
+        let mut cause: &dyn std::error::Error = &error;
+        while let Some(deeper) = cause.source() {
+            cause = deeper;
+        }
+        ExchangeError::Broken {
+            is_deaf: error.is_connect(),
+            why: cause.to_string(),
+        }
+    }
+}
+
+fn refused(cause: FailureCause, what: impl Into<String>, body: Vec<u8>) -> ExchangeError {
+    let what = what.into();
+    ExchangeError::Refused { cause, what, body }
+}
+
+/// Talks to one server.
+pub struct Client<'a> {
+    http: reqwest::Client,
+    origin: String,
+    settings: &'a ServerSettings,
+    setting: &'a Setting,
+}
+
+impl<'a> Client<'a> {
+    pub fn new(settings: &'a ServerSettings, port: u16, setting: &'a Setting) -> Result<Self, String> {
+        // Ignore the error: it means that a TLS provider is already installed.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        // Each request gets a connection of its own. A kept one could close just when a photo is sent.
+        let builder = reqwest::Client::builder()
+            .no_proxy()
+            .tls_certs_only([])
+            .pool_max_idle_per_host(0);
+        let http = builder.redirect(reqwest::redirect::Policy::none()).build();
+        Ok(Client {
+            http: http.map_err(|error| format!("no HTTP client: {error}"))?,
+            origin: format!("http://127.0.0.1:{port}"),
+            settings,
+            setting,
+        })
+    }
+
+    /// Succeeds if the model is loaded. The error says what has happened instead.
+    pub async fn ping(&self) -> Result<(), String> {
+        let url = format!("{}{}", self.origin, self.settings.ping_path);
+        match self.http.get(&url).timeout(PING_TIMEOUT).send().await {
+            Ok(response) if response.status().is_success() => Ok(()),
+            Ok(response) => Err(format!("GET {url} answered {}", response.status())),
+            Err(error) if error.is_connect() => Err(format!("nothing listens on {}", self.origin)),
+            Err(_) => Err(format!("GET {url} got no answer")),
+        }
+    }
+
+    /// Sends a photo, and reads the answer.
+    pub async fn invoke(&self, request: &Request, photo: &Bytes) -> Result<Answer, ExchangeError> {
+        let response = self.post(request, photo).send().await?;
+        let status = response.status();
+        let stated = response
+            .headers()
+            .get(CONTENT_TYPE)
+            .and_then(|value| value.to_str().ok());
+        let content_type = stated
+            .filter(|text| text.len() <= MAX_CONTENT_TYPE_BYTES)
+            .unwrap_or(BINARY)
+            .to_owned();
+        let body = read_body(response).await?;
+        let cause = match status.as_u16() {
+            200..300 => {
+                return self.answer(body, content_type, request.max_result_bytes.min(MAX_RESULT_BYTES));
+            }
+            429 | 503 => return Err(ExchangeError::Busy),
+            400 | 413 | 415 | 422 => FailureCause::Input,
+            _ => FailureCause::Recogniser,
+        };
+        Err(refused(cause, format!("the server answered {status}"), body))
+    }
+
+    fn post(&self, request: &Request, photo: &Bytes) -> RequestBuilder {
+        let name = request.path.file_name().unwrap_or_default().to_string_lossy();
+        let format = image::guess_format(photo).or_else(|_| image::ImageFormat::from_path(&request.path));
+        let content_type = format.map_or(BINARY, |format| format.to_mime_type());
+        let post = self
+            .http
+            .post(format!("{}{}", self.origin, self.settings.path))
+            .header(ACCEPT, "application/json")
+            .header(
+                "Rebound-Photo-Name",
+                utf8_percent_encode(&name, IN_URLS).to_string(),
+            )
+            .header("Rebound-Job", request.job)
+            .header("Rebound-Task", request.task)
+            .header("Rebound-Parameters", parameters(request))
+            .header("X-Amzn-SageMaker-Custom-Attributes", parameters(request));
+        let Some(field) = &self.settings.form_field else {
+            return post.header(CONTENT_TYPE, content_type).body(photo.clone());
+        };
+        let boundary = format!("{:032x}", rand::random::<u128>());
+        let name = name.replace(|c: char| c.is_control() || c == '"' || c == '\\', "_");
+        let head = format!(
+            "--{boundary}\r\nContent-Disposition: form-data; name=\"{field}\"; filename=\"{name}\"\r\n\
+             Content-Type: {content_type}\r\n\r\n"
+        );
+        let form = [
+            head.as_bytes(),
+            photo,
+            format!("\r\n--{boundary}--\r\n").as_bytes(),
+        ]
+        .concat();
+        post.header(CONTENT_TYPE, format!("multipart/form-data; boundary={boundary}"))
+            .body(form)
+    }
+
+    /// JSON of up to `max_bytes` is the result. Every other answer goes into a file.
+    fn answer(&self, body: Vec<u8>, content_type: String, max_bytes: usize) -> Result<Answer, ExchangeError> {
+        let failed = |what: String, body| refused(FailureCause::Recogniser, what, body);
+        if self.setting.secrets.are_in(&body) || self.setting.secrets.are_in(content_type.as_bytes()) {
+            return Err(failed(
+                "the server's answer has a secret in it".to_owned(),
+                Vec::new(),
+            ));
+        }
+        // Longer JSON would not fit even without its spaces.
+        let parsed = (body.len() <= 8 * max_bytes).then(|| serde_json::from_slice::<Value>(&body));
+        match parsed {
+            _ if body.is_empty() => {
+                return Ok(Answer {
+                    result: Value::Null,
+                    file: None,
+                });
+            }
+            // A result must not pass for a file that the store never had.
+            Some(Ok(result))
+                if result.to_string().len() <= max_bytes && result.get("answer_file").is_none() =>
+            {
+                return Ok(Answer { result, file: None });
+            }
+            Some(Err(error)) if content_type.starts_with("application/json") => {
+                return Err(failed(format!("the server's answer is not JSON: {error}"), body));
+            }
+            _ => {}
+        }
+        let file = self
+            .setting
+            .scratch
+            .path()
+            .join(format!("{:032x}", rand::random::<u128>()));
+        std::fs::write(&file, &body)
+            .map_err(|error| failed(format!("this worker's disk: {error}"), Vec::new()))?;
+        let described = AnswerFile {
+            answer_file: hex::encode(digest(&SHA256, &body)),
+            bytes: body.len() as u64,
+            content_type,
+        };
+        Ok(Answer {
+            result: serde_json::json!(described),
+            file: Some(file),
+        })
+    }
+}
+
+async fn read_body(mut response: Response) -> Result<Vec<u8>, ExchangeError> {
+    let mut body = Vec::new();
+    while let Some(piece) = response.chunk().await? {
+        body.extend_from_slice(&piece);
+        if body.len() > MAX_ANSWER_BYTES {
+            let what = format!("the server's answer has more than {MAX_ANSWER_BYTES} bytes");
+            return Err(refused(FailureCause::ResultTooLarge, what, Vec::new()));
+        }
+    }
+    Ok(body)
+}

@@ -1,0 +1,253 @@
+//! Pushed versions of recognisers on this worker's disk. Start with [`Versions::get`].
+//!
+//! Getting one is part of fetching a photo, so that photo has no slot meanwhile, and its time limit does not run. Each
+//! layer is unpacked once. A version's folders are hard links to its layers, so new weights cost only their own layer.
+
+mod download;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Instant;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use rebound_agent_protocol::layer::{self, MAX_VERSION_BYTES};
+use rebound_agent_protocol::manifest::{Layer, MANIFEST_FILE, Manifest, Target};
+use rebound_proto::v1;
+use tokio::sync::{OnceCell, watch};
+use tonic::Status;
+use tracing::{info, warn};
+
+use crate::data_dir::{self, OwnFolder};
+use crate::machine::Failure;
+use crate::recognise::sandbox::ROOT;
+use crate::remote::{Remote, disk};
+use crate::runner::{Runner, Version};
+use download::Download;
+
+/// How many versions stay on the disk although nothing uses them. Those that were used last stay.
+const VERSIONS_KEPT: usize = 4;
+/// A version is fetched only if the disk then still has this many bytes, for photos and results.
+const DISK_RESERVE_BYTES: u64 = 1 << 30;
+/// How many layers are fetched at once.
+const LAYERS_AT_ONCE: usize = 3;
+/// The name of the recogniser's folder in a version's folder.
+const RECOGNISER: &str = "recogniser";
+
+/// Files that programs expect, and that an image leaves to its runtime.
+const ETC: [(&str, &str); 2] = [
+    ("hosts", "127.0.0.1 localhost\n"),
+    ("passwd", "nobody:x:65534:65534::/tmp:/bin/sh\n"),
+];
+
+/// Gets a version, or why there is none, as soon as that is known.
+type Fetch = watch::Receiver<Option<Result<Arc<Version>, Failure>>>;
+
+/// The pushed versions on this worker. Clones share all state.
+#[derive(Clone)]
+pub struct Versions(Arc<Shared>);
+
+struct Shared {
+    folder: PathBuf,
+    runner: Runner,
+    /// By digest, the one that was used last first.
+    versions: Mutex<Vec<(String, Fetch)>>,
+    /// Unpacked layers, by all that describes them, while a version has them.
+    layers: Mutex<BTreeMap<String, Weak<OwnFolder>>>,
+    /// Versions are fetched one after the other, so that they share their layers and do not count on the same disk space.
+    turn: tokio::sync::Mutex<()>,
+    s3: OnceCell<Option<reqwest::Client>>,
+}
+
+impl Versions {
+    /// Empties `folder`, and keeps versions in it.
+    pub fn open(folder: PathBuf, runner: Runner) -> io::Result<Versions> {
+        data_dir::empty(&folder)?;
+        Ok(Versions(Arc::new(Shared {
+            folder,
+            runner,
+            versions: Mutex::default(),
+            layers: Mutex::default(),
+            turn: Default::default(),
+            s3: OnceCell::new(),
+        })))
+    }
+
+    /// The recogniser of a spec. Fetches a pushed version if need be, once for all callers.
+    pub async fn get(&self, spec: &v1::Spec, remote: &Remote) -> Result<Arc<Version>, Failure> {
+        if spec.version.is_empty() {
+            return self.0.runner.installed(&spec.recogniser);
+        }
+        let mut fetch = self.fetch(spec, remote);
+        let fetched = fetch
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|fetched| fetched.clone());
+        fetched.unwrap_or_else(|| Err(Failure::new(v1::Cause::Released, "the agent ends")))
+    }
+
+    /// The fetch of a version. It goes on when the photo that has begun it is taken away.
+    fn fetch(&self, spec: &v1::Spec, remote: &Remote) -> Fetch {
+        let (digest, mut versions) = (hex::encode(&spec.version), self.0.versions());
+        versions.retain(|(_, fetch)| !matches!(*fetch.borrow(), Some(Err(_))));
+        let known = versions.iter().position(|(known, _)| *known == digest);
+        let fetch = known.map(|at| versions.remove(at).1).unwrap_or_else(|| {
+            let (tell, fetch) = watch::channel(None);
+            let (shared, remote, digest) = (self.0.clone(), remote.clone(), digest.clone());
+            let recogniser = spec.recogniser.clone();
+            tokio::spawn(async move {
+                let begun = Instant::now();
+                let fetched = shared.fetch(&remote, &digest).await.map_err(|status| {
+                    warn!(
+                        recogniser,
+                        why = status.message(),
+                        "a pushed version cannot be fetched"
+                    );
+                    Failure::new(
+                        v1::Cause::Fetch,
+                        format!("{recogniser} cannot be fetched: {}", status.message()),
+                    )
+                });
+                if fetched.is_ok() {
+                    info!(
+                        recogniser,
+                        ms = begun.elapsed().as_millis() as u64,
+                        "the version is fetched"
+                    );
+                }
+                tell.send_replace(Some(fetched));
+            });
+            fetch
+        });
+        versions.insert(0, (digest, fetch.clone()));
+        forget_unused(&mut versions, VERSIONS_KEPT);
+        fetch
+    }
+}
+
+/// Drops the versions that no photo and no process uses, except the first `kept` of them.
+fn forget_unused(versions: &mut Vec<(String, Fetch)>, kept: usize) {
+    let mut unused = 0;
+    versions.retain(|(_, fetch)| {
+        let is_unused = matches!(&*fetch.borrow(), Some(Ok(version)) if Arc::strong_count(version) == 1);
+        unused += usize::from(is_unused);
+        !is_unused || unused <= kept
+    });
+}
+
+impl Shared {
+    fn versions(&self) -> MutexGuard<'_, Vec<(String, Fetch)>> {
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn layers(&self) -> MutexGuard<'_, BTreeMap<String, Weak<OwnFolder>>> {
+        self.layers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn fetch(&self, remote: &Remote, digest: &str) -> Result<Arc<Version>, Status> {
+        let download = Download::new(remote, digest, &self.s3);
+        let own = Arc::new(OwnFolder::new_in(&self.folder).map_err(disk)?);
+        let (text, secrets) = tokio::try_join!(download.file(digest), remote.version_secrets(digest))?;
+        let manifest = Manifest::parse(&own.path().join(RECOGNISER), &text);
+        let unfit = |why: String| Status::failed_precondition(why);
+        let manifest = manifest
+            .map_err(|error| unfit(format!("this worker cannot read its manifest: {}", error.problem)))?;
+        let package = manifest
+            .package
+            .clone()
+            .ok_or_else(|| unfit("its manifest lists no layers".into()))?;
+        let mut folders = self.unpack(&download, &package.layers).await?;
+        let (into, layers) = (own.clone(), folders.clone());
+        let targets = Vec::from_iter(package.layers.iter().map(|layer| layer.target));
+        let merged = tokio::task::spawn_blocking(move || merge(into.path(), &layers, &targets, &text));
+        merged.await.map_err(io::Error::other).flatten().map_err(disk)?;
+        folders.push(own);
+        Ok(Arc::new(Version {
+            manifest,
+            secrets,
+            folders,
+        }))
+    }
+
+    /// The folders of these layers. Fetches those that are not here.
+    async fn unpack(&self, download: &Download<'_>, layers: &[Layer]) -> Result<Vec<Arc<OwnFolder>>, Status> {
+        let key = |layer: &Layer| format!("{:?} {}", layer.target, layer.parts.concat());
+        let known = |layer: &Layer| self.layers().get(&key(layer)).and_then(Weak::upgrade);
+        let lacking = |here: &[Option<_>]| {
+            let lacking = layers.iter().zip(here).filter(|(_, here)| here.is_none());
+            lacking.fold(0u64, |sum, (layer, _)| sum.saturating_add(layer.bytes))
+        };
+        let _turn = self.turn.lock().await;
+        let here = Vec::from_iter(layers.iter().map(known));
+        self.make_room(lacking(&here)).await?;
+        let get = async |(layer, here): (&Layer, Option<Arc<OwnFolder>>)| {
+            if let Some(folder) = here {
+                return Ok::<_, Status>(folder);
+            }
+            let folder = Arc::new(OwnFolder::new_in(&self.folder).map_err(disk)?);
+            download.layer(layer, folder.clone()).await?;
+            let mut known = self.layers();
+            known.retain(|_, folder| folder.strong_count() > 0);
+            known.insert(key(layer), Arc::downgrade(&folder));
+            Ok(folder)
+        };
+        let all = Vec::from_iter(layers.iter().zip(here).map(get));
+        stream::iter(all).buffered(LAYERS_AT_ONCE).try_collect().await
+    }
+
+    /// Deletes other versions if the disk has no room for so many bytes.
+    async fn make_room(&self, bytes: u64) -> Result<(), Status> {
+        if bytes > MAX_VERSION_BYTES {
+            return Err(Status::failed_precondition(format!(
+                "it has more than {MAX_VERSION_BYTES} bytes"
+            )));
+        }
+        let needed = bytes + DISK_RESERVE_BYTES.min(bytes);
+        if free_bytes(&self.folder).map_err(disk)? < needed {
+            self.runner.end_pushed().await;
+            forget_unused(&mut self.versions(), 0);
+            OwnFolder::deleted().await;
+        }
+        match free_bytes(&self.folder).map_err(disk)? {
+            free if free < needed => Err(Status::resource_exhausted(format!(
+                "it needs {} MiB of this worker's disk, which has {} MiB free",
+                needed >> 20,
+                free >> 20
+            ))),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Makes the recogniser's folder, and the file system of its program if the version has one.
+fn merge(into: &Path, layers: &[Arc<OwnFolder>], targets: &[Target], manifest: &[u8]) -> io::Result<()> {
+    // These files are layers too, so that no link of the version can lead them elsewhere.
+    let (etc, top) = (into.join("etc"), into.join("top"));
+    std::fs::create_dir_all(etc.join("etc"))?;
+    ETC.iter()
+        .try_for_each(|(name, text)| std::fs::write(etc.join("etc").join(name), text))?;
+    std::fs::create_dir(&top)?;
+    std::fs::write(top.join(MANIFEST_FILE), manifest)?;
+    for (target, folder, last) in [(Target::Folder, RECOGNISER, top), (Target::Root, ROOT, etc)] {
+        let own = layers.iter().zip(targets).filter(|(_, its)| **its == target);
+        for layer in own.map(|(layer, _)| layer.path()).chain([&*last]) {
+            layer::merge(layer, &into.join(folder))?;
+        }
+    }
+    Ok(())
+}
+
+fn free_bytes(folder: &Path) -> io::Result<u64> {
+    let path = std::ffi::CString::new(folder.as_os_str().as_bytes())?;
+    // SAFETY: all-zero bytes are a valid value, and both pointers outlive the call.
+    unsafe {
+        let mut found: libc::statvfs = std::mem::zeroed();
+        match libc::statvfs(path.as_ptr(), &mut found) {
+            0 => Ok(found.f_bavail.saturating_mul(found.f_frsize)),
+            _ => Err(io::Error::last_os_error()),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! `rebound recogniser push`: stores a version, and follows its trial.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use rebound_agent_protocol::manifest::Arch;
+use rebound_api::recognisers::VersionView;
+use rebound_client::{Client, EnvironmentName};
+use rebound_console::context::Context;
+use rebound_console::exit::{Exit, Failure};
+use rebound_console::output::{clean, parse_duration};
+use rebound_console::wait;
+use rebound_proto::v1::{PushRequest, RecogniserVersion, VersionState};
+
+use super::audience;
+use crate::pack::{self, Image, Source};
+
+/// The recognisers that can be pushed by name.
+const SHIPPED: [&str; 4] = ["grocery81", "shelf", "shelf-large", "shelf-text"];
+
+/// Options of `rebound recogniser push`.
+#[derive(Debug, Args)]
+pub struct PushArgs {
+    /// A recogniser's folder, or the name of one that ships, such as shelf-large
+    #[arg(required_unless_present = "image", value_name = "FOLDER|NAME")]
+    folder: Option<PathBuf>,
+    /// Run the program in this image: its name in a registry, or the archive that `docker save` wrote
+    #[arg(long, value_name = "NAME|FILE")]
+    image: Option<String>,
+    /// The recogniser's name, for an image without a folder [default: the image's]
+    #[arg(long, requires = "image", conflicts_with = "folder")]
+    name: Option<String>,
+    /// Which image to take if the registry has several [default: that for this machine]
+    #[arg(long, requires = "image", value_parser = ["x86_64", "arm64"])]
+    arch: Option<String>,
+    /// Let only this environment use the version [default: all]
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
+    /// Leave the name's meaning as it is. Only jobs that name NAME@PREFIX use the version
+    #[arg(long)]
+    keep_current: bool,
+    /// Do not wait for the trial
+    #[arg(long)]
+    detach: bool,
+    /// Stop waiting for the trial after this time; exit 124
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "detach")]
+    wait_timeout: Option<Duration>,
+}
+
+/// Runs `rebound recogniser push`.
+pub async fn run(ctx: &mut Context, args: PushArgs) -> Result<Exit, Failure> {
+    let client = ctx.client();
+    // Learn before minutes of packing whether the cluster answers, and whether the user may push.
+    client.missing_version_files(&["0".repeat(64)]).await?;
+    let arch = match args.arch.as_deref() {
+        Some("arm64") => Arch::Arm,
+        Some(_) => Arch::X86,
+        None => Arch::OURS,
+    };
+    let source = Source {
+        folder: args.folder.map(|named| folder(ctx, named)).transpose()?,
+        image: args.image.map(|name| Image { name, arch }),
+        name: args.name,
+    };
+    let request = PushRequest {
+        environment: args.environment.unwrap_or_default(),
+        keep_current: args.keep_current,
+        ..pack::store(&client, source, &mut ctx.out).await?
+    };
+    let gone = || Failure::failed("somebody has deleted the version meanwhile");
+    let mut version = client.push_version(&request).await?.version.ok_or_else(gone)?;
+    let label = version.recogniser.clone();
+    let of_trial = ctx
+        .client()
+        .within(Some(EnvironmentName::new(&version.trial_environment)?));
+    if !args.detach && matches!(version.state(), VersionState::OnTrial | VersionState::Paused) {
+        let trial = follow(ctx, &of_trial, &version);
+        let late = |_| {
+            Failure::timeout(format!(
+                "the trial of {label} goes on; `rebound recogniser list` shows its end"
+            ))
+        };
+        tokio::time::timeout(args.wait_timeout.unwrap_or(Duration::MAX), trial)
+            .await
+            .map_err(late)??;
+        let mut all = client.versions(&request.name).await?.into_iter();
+        version = all
+            .find(|version| version.digest == request.digest)
+            .ok_or_else(gone)?;
+    }
+    if version.state() == VersionState::Broken {
+        return Err(broken(ctx, &of_trial, &version).await);
+    }
+    if version.current_in.contains(&request.environment) {
+        ctx.out.note(&format!(
+            "New jobs and visits of {} use it.",
+            audience(&request.environment)
+        ));
+    }
+    ctx.out
+        .one(&VersionView::from(version), |out, _| out.line(&label))?;
+    Ok(Exit::Ok)
+}
+
+fn folder(ctx: &mut Context, named: PathBuf) -> Result<PathBuf, Failure> {
+    match SHIPPED.into_iter().find(|name| named == Path::new(name)) {
+        _ if named.is_dir() => Ok(named),
+        Some(name) => Ok(rebound_dev::command::recognisers(ctx, None, name)?.join(name)),
+        None => Err(Failure::usage(format!(
+            "{} is no folder, and none of {}; `rebound recogniser new` makes one",
+            named.display(),
+            SHIPPED.join(", ")
+        ))),
+    }
+}
+
+async fn follow(ctx: &mut Context, client: &Client, version: &RecogniserVersion) -> Result<(), Failure> {
+    ctx.out.note(&format!(
+        "Job {} tries {} on its sample.",
+        version.trial_job, version.recogniser
+    ));
+    let mut said = String::new();
+    let ended = wait::follow(client, version.trial_job, |job| {
+        if !job.waiting_for.is_empty() && job.waiting_for != said {
+            said.clone_from(&job.waiting_for);
+            ctx.out.note(&format!("It waits: {}.", clean(&said)));
+        }
+        Ok(())
+    });
+    ended.await.map(drop)
+}
+
+/// Shows what a version printed during its trial, and returns the failure.
+async fn broken(ctx: &mut Context, client: &Client, version: &RecogniserVersion) -> Failure {
+    let logs = client
+        .task_with_logs(version.trial_job, 0)
+        .await
+        .map(|task| task.logs);
+    let log = logs.unwrap_or_default().pop().unwrap_or_default().text;
+    log.lines()
+        .for_each(|line| ctx.out.note(&format!("| {}", clean(line))));
+    // The message ends like the log.
+    let why = match version.why.split_once('\n') {
+        Some((first, _)) if !log.is_empty() && !ctx.out.quiet => first,
+        _ => &version.why,
+    };
+    Failure::failed(format!(
+        "{} has failed its trial, and gets no photos: {why}",
+        version.recogniser
+    ))
+}

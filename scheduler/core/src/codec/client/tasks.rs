@@ -1,0 +1,84 @@
+//! Messages about single tasks: their results, attempts and logs.
+
+use bytes::Bytes;
+use rebound_proto::v1;
+
+use super::time_out;
+use crate::codec::cause_out;
+use crate::event::Cause;
+use crate::query::TaskView;
+use crate::records::rows::StoredOutput;
+use crate::records::{AttemptRecord, LogRecord, ResultRecord};
+
+/// The protobuf message of a task's final result. Its output stays compressed only for a caller that accepts that.
+pub fn result(task: u64, uri: String, record: ResultRecord, accepts_compressed: bool) -> v1::TaskResult {
+    let (output, compressed_output) = match record.output {
+        StoredOutput::Compressed(frame) if accepts_compressed => (Bytes::new(), frame),
+        StoredOutput::Plain(output) => (output, Bytes::new()),
+        stored => (stored.plain(), Bytes::new()),
+    };
+    let outcome = if record.cause.is_none() {
+        v1::Outcome::Succeeded
+    } else {
+        v1::Outcome::Failed
+    };
+    v1::TaskResult {
+        task,
+        uri,
+        outcome: outcome.into(),
+        cause: cause_out(record.cause).into(),
+        output,
+        compressed_output,
+        given: record.fence.0,
+        worker: record.worker.0,
+        started_us: record.started.0,
+        ended_us: record.ended.0,
+        recorded_us: record.recorded.0,
+        version: record.version.map(hex::encode).unwrap_or_default(),
+    }
+}
+
+/// The protobuf message with everything about one task.
+pub fn task(
+    view: &TaskView,
+    uri: String,
+    record: Option<ResultRecord>,
+    attempts: Vec<AttemptRecord>,
+) -> v1::TaskReply {
+    let attempts = attempts.into_iter().map(|attempt| v1::Attempt {
+        given: attempt.fence.0,
+        worker: attempt.worker.0,
+        cause: cause_out(Some(attempt.cause)).into(),
+        message: String::from_utf8_lossy(&attempt.message).into_owned(),
+        ended_us: attempt.at.0,
+    });
+    // The counts of attempts in `view` leave out the attempt that ended the task. If it did not succeed, count it here.
+    let last = record.as_ref().and_then(|record| record.cause);
+    let (lost, failed) = last.map_or((0, 0), |cause| if cause.is_loss() { (1, 0) } else { (0, 1) });
+    let died = u32::from(last.is_some_and(|cause| cause.is_death() || cause == Cause::Quarantined));
+    v1::TaskReply {
+        job: view.job.0,
+        task: view.task,
+        uri: uri.clone(),
+        state: view.state.to_string(),
+        given: view.assignment.map_or(0, |(fence, _)| fence.0),
+        worker: view.assignment.map_or(0, |(_, worker)| worker.0),
+        attempts: view.attempts + failed,
+        losses: view.losses + lost,
+        not_before_us: time_out(view.not_before),
+        result: record.map(|record| result(view.task, uri, record, false)),
+        attempts_made: attempts.collect(),
+        deaths: view.deaths + died,
+        logs: Vec::new(),
+    }
+}
+
+/// The protobuf message of an attempt's log.
+pub fn log(record: LogRecord) -> v1::AttemptLog {
+    v1::AttemptLog {
+        worker: record.worker.0,
+        cause: cause_out(record.cause).into(),
+        ended_us: record.at.0,
+        text: String::from_utf8_lossy(&record.text).into_owned(),
+    }
+}

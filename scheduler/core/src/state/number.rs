@@ -1,0 +1,47 @@
+//! Table numbers: the first byte of the keys of a table's records on disk. A number is never reused for another table.
+
+pub const META: u8 = 1;
+pub const ENVIRONMENTS: u8 = 2;
+pub const SPECS: u8 = 3;
+pub const KEYS: u8 = 4;
+pub const JOBS: u8 = 5;
+pub const PAGES: u8 = 6;
+pub const APPENDS: u8 = 7;
+pub const RUNS: u8 = 8;
+pub const RETRIES: u8 = 9;
+pub const WORKERS: u8 = 10;
+pub const REMAINS: u8 = 11;
+pub const LAUNCHES: u8 = 12;
+pub const MACHINES: u8 = 13;
+pub const POOLS: u8 = 14;
+pub const SPEND: u8 = 15;
+pub const MEMBERS: u8 = 16;
+pub const BUILDS: u8 = 17;
+pub const CONTROL: u8 = 18;
+pub const PROFILE: u8 = 19;
+pub const MEASURES: u8 = 20;
+pub const DECISIONS: u8 = 21;
+pub const POLICIES: u8 = 22;
+pub const HOLDERS: u8 = 23;
+pub const SECRETS: u8 = 24;
+pub const AUDIT: u8 = 25;
+pub const DOCUMENTS: u8 = 26;
+pub const UPLOADS: u8 = 27;
+pub const IDS: u8 = 28;
+pub const VISITS: u8 = 29;
+pub const OUTAGES: u8 = 32;
+pub const PLACES: u8 = 35;
+pub const VISIT_PHOTOS: u8 = 39;
+pub const UPLOAD_SETTINGS: u8 = 40;
+pub const ROLLS: u8 = 45;
+pub const GENERATIONS: u8 = 46;
+pub const SERVER_LOAD: u8 = 50;
+pub const PAST: u8 = 51;
+pub const SIGN_OUTS: u8 = 52;
+pub const VERSIONS: u8 = 53;
+pub const VERSION_CONTENTS: u8 = 54;
+pub const CHOICES: u8 = 55;
+pub const INSTALLED: u8 = 56;
+pub const ANSWER_JOBS: u8 = 57;
+/// No table in memory: the records of past visits. They lie behind all others, and a start does not read them.
+pub const PAST_RECORDS: u8 = 250;

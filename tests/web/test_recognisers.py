@@ -1,0 +1,232 @@
+"""What a pushed program gets, what it cannot reach, and what becomes of its answers."""
+
+import hashlib
+import io
+import json
+import os
+import re
+import shutil
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+from harness import Cluster, need, until
+from pushing import Model, need_sandbox
+from rebound_client import Client
+
+
+@pytest.fixture
+def model(cluster: Cluster, environment: str, tmp_path: Path) -> Model:
+    return Model(cluster, tmp_path, environment)
+
+
+def test_a_new_folder_is_pushed_as_it_is_and_again_gives_the_same_version(cluster: Cluster, tmp_path: Path) -> None:
+    need_sandbox()
+    folder = tmp_path / "fresh"
+    cluster.run("recogniser", "new", folder)
+    label = cluster.run("recogniser", "push", folder).strip()
+    assert re.fullmatch("fresh@[0-9a-f]{8}", label)
+    assert 'name = "pillow"' in (folder / "pylock.toml").read_text()
+    again = cluster.attempt("recogniser", "push", folder)
+    assert (again.stdout.strip(), "Sent 0 B" in again.stderr) == (label, True)
+    urls = [cluster.photos.add((folder / "sample.jpg").read_bytes()), cluster.photos.add(b"no photo")]
+    with Client(cluster.url, cluster.token("submitter"), trust_env=False) as client:
+        good, bad = client.submit("fresh", urls).results(timeout=100)
+    assert (good["output"]["name"], good["version"]) == (urls[0].rsplit("/")[-1], label[-8:])
+    assert (bad["outcome"], bad["cause"]) == ("failed", "input")
+    assert "not empty" in cluster.attempt("recogniser", "new", folder).stderr
+
+
+def test_a_model_loads_once_forms_batches_and_gets_its_context(model: Model) -> None:
+    program = """
+        loaded = time.time_ns()
+        def read(photos):
+            # The others arrive meanwhile.
+            time.sleep(0.2)
+            open(os.path.join(os.environ["TMPDIR"], "scratch"), "w").close()
+            if any(photo.content == b"bad" for photo in photos):
+                raise BadPhoto("this is no shelf")
+            known = {"loaded": loaded, "batch": len(photos), "threads": os.environ["OMP_NUM_THREADS"]}
+            return [known | {"task": photo.task, "parameters": photo.parameters} for photo in photos]
+        serve(read, batch=True)
+    """
+    model.write(program, "concurrency = 4\n[resources]\nmemory_mib = 100").push()
+    job = model.submit([b"x"] * 23 + [b"bad"], "--parameters", '{"top": 3, "shop": "Süd"}')
+    *good, bad = model.results(job)
+    outputs = [result["output"] for result in good]
+    assert [output["task"] for output in outputs] == list(range(23))
+    assert {json.dumps(output["parameters"], sort_keys=True) for output in outputs} == {
+        json.dumps({"shop": "Süd", "top": 3})
+    }
+    slots = 2 * len(model.cluster.workers)
+    assert len({output["loaded"] for output in outputs}) <= slots
+    assert 1 < max(output["batch"] for output in outputs) <= 4
+    assert int(outputs[0]["threads"]) >= 1
+    assert (bad["cause"], "this is no shelf" in bad["message"]) == ("input", True)
+    assert model.ask("job", "show", job)["resources"]["memory_mib"] == 100
+
+
+def test_large_and_binary_answers_are_files(model: Model, tmp_path: Path) -> None:
+    model.write("""
+        def read(photo):
+            return list(range(30_000)) if photo.content == b"long" else File(photo.content[::-1], "image/png")
+        serve(read)
+    """).push()
+    job = model.submit([b"\xff\x00mask", b"long"])
+    mask, long = (result["output"] for result in model.results(job))
+    assert (mask["answer_file"], long["content_type"]) == (hashlib.sha256(b"ksam\x00\xff").hexdigest(), "application/json")
+    first, second = (Path(file["path"]) for file in model.ask("job", "download", job, "--to", tmp_path / "out"))
+    assert (first.suffix, first.read_bytes()) == (".png", b"ksam\x00\xff")
+    assert json.loads(second.read_text()) == list(range(30_000))
+    url = f"/v1/jobs/{job}/tasks/0/answer"
+    assert model.cluster.client("reader", model.environment).get(url).content == b"ksam\x00\xff"
+    assert model.cluster.client("reader", model.cluster.new_environment()).get(url).status_code == 404
+
+
+def test_logs_show_what_was_printed_also_before_a_hang_and_no_secret_shows(model: Model) -> None:
+    secret = "hunter2/hunter2"
+    program = """
+        key = os.environ["API_KEY"]
+        def read(photo):
+            print("reading", photo.content[:4], "with", key)
+            if photo.content == b"hang":
+                time.sleep(1000)
+            if photo.content == b"fail":
+                raise ValueError(key)
+            return {"key": key} if photo.content == b"tell" else {"length": len(key)}
+        serve(read)
+    """
+    model.write(program, "[limits]\nphoto_timeout_ms = 1500", top='secrets = ["API_KEY"]')
+    assert "REBOUND_SECRET_API_KEY" in model.try_push().stderr
+    model.push(REBOUND_SECRET_API_KEY=secret)
+    spec = model.folder.parent / "job.json"
+    photos = [model.cluster.photos.add(photo) for photo in [b"good", b"hang", b"fail", b"tell"]]
+    spec.write_text(json.dumps({"version": 1, "recogniser": model.name, "max_attempts": 1, "photos": photos}))
+    job = model.ask("submit", spec)[0]["job"]
+    results = model.results(job)
+    assert [result["cause"] for result in results] == [None, "timeout", "recogniser", "recogniser"]
+    assert results[0]["output"] == {"length": len(secret)}
+    logs = [model.ask("task", "logs", job, task)[0]["text"] for task in range(4)]
+    assert ["b'good'" in logs[0], "b'hang'" in logs[1], "Traceback" in logs[2]] == [True] * 3
+    shown = [results, logs, model.versions(), model.ask("audit", "list")]
+    written = [log.read_text() for log in model.cluster.folder.glob("*.log")]
+    assert "hunter2" not in json.dumps([shown, written])
+
+
+def test_a_program_reaches_no_keys_no_files_and_no_network(model: Model) -> None:
+    cluster = model.cluster
+    program = """
+        import glob, socket
+        def reaches(port):
+            with socket.socket() as one:
+                return one.connect_ex(("127.0.0.1", port)) == 0
+        def writes(path):
+            try:
+                open(path, "w").close()
+            except OSError:
+                return False
+            return True
+        def read(photo):
+            return {
+                "ports": [port for port in photo.parameters.get("ports", []) if reaches(port)],
+                "paths": [path for path in photo.parameters.get("paths", []) if os.path.exists(path)],
+                "writes": [path for path in ["/tmp/a", "serve.py", "/opt/venv/a", "/usr/lib/a"] if writes(path)],
+                "interfaces": [line.split(":")[0].strip() for line in open("/proc/net/dev") if line.split()[1] != "0"],
+                "programs": [open(path).read().strip() for path in glob.glob("/proc/[0-9]*/comm")],
+                "variables": sorted(os.environ),
+                "rights": next(line.split()[1] for line in open("/proc/self/status") if line.startswith("CapEff")),
+            }
+        serve(read)
+    """
+    model.write(program).push()
+    # The server of photos stands in for the metadata service: the agent reaches it, and so would its children.
+    ports = [cluster.photos.server_address[1], int(cluster.servers[0].address.split(":")[1])]
+    paths = [cluster.folder / "worker-1", cluster.folder / "worker-1.invitation", cluster.servers[0].data / "tls"]
+    assert all(path.exists() for path in paths)
+    asked = json.dumps({"ports": ports, "paths": [*map(str, paths), str(Path.home() / ".cache")]})
+    seen = model.read([b"x"], "--parameters", asked)[0]["output"]
+    assert (seen["ports"], seen["paths"], seen["writes"]) == ([], [], ["/tmp/a"])
+    assert [name for name in seen["interfaces"] if name[0].islower() and name != "face |bytes"] == ["lo"]
+    assert not [name for name in seen["programs"] if name.startswith("rebound")]
+    assert "PYTEST_VERSION" in os.environ
+    assert "PYTEST_VERSION" not in seen["variables"]
+    assert int(seen["rights"], 16) == 0
+
+
+def test_only_admins_push_and_a_version_may_be_for_one_environment(model: Model) -> None:
+    cluster = model.cluster
+    label = model.write("serve(lambda photo: {})").push("--environment", model.environment)
+    assert model.read([b"x"])[0]["version"] == label[-8:]
+    other = cluster.new_environment()
+    job = {"recogniser": label, "photos": [cluster.photos.add(b"x")]}
+    made = cluster.client("submitter", other).post("/v1/jobs", json=job).json()
+    waiting = f"/v1/jobs/{made['id']}"
+    why = until("a reason", lambda: cluster.client("submitter", other).get(waiting).json()["waiting_for"])
+    assert "no worker" in why
+    cluster.client("submitter", other).post(f"{waiting}/cancel").raise_for_status()
+    admin, cluster.admin = cluster.admin, []
+    try:
+        refused = model.try_push(REBOUND_TOKEN=cluster.tokens["submitter", other, "test-submitter"])
+    finally:
+        cluster.admin = admin
+    assert (refused.returncode != 0, "admin" in refused.stderr) == (True, True), refused.stderr
+
+
+def test_a_folder_with_a_link_that_leads_outside_is_refused(model: Model, tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("private")
+    (model.write("").folder / "weights").symlink_to(tmp_path / "key")
+    refused = model.try_push()
+    assert (refused.returncode, "leads outside" in refused.stderr) == (2, True)
+
+
+def archive(entries: dict[str, bytes | str | int]) -> bytes:
+    """A text is the target of a link, and a number the length that a header states."""
+    packed = io.BytesIO()
+    for name, content in entries.items():
+        entry, body = tarfile.TarInfo(name), content if isinstance(content, bytes) else b""
+        entry.mode, entry.size = 0o755, content if isinstance(content, int) else len(body)
+        if isinstance(content, str):
+            entry.type, entry.linkname = tarfile.SYMTYPE, content
+        packed.write(entry.tobuf() + body + bytes(-len(body) % 512))
+    return packed.getvalue() + bytes(1024)
+
+
+def saved_image(file: Path, layers: list[bytes], config: dict[str, object]) -> Path:
+    """Writes what `docker save` would."""
+    need("skopeo", shutil.which("skopeo"), "install the package skopeo")
+    named = {f"{hashlib.sha256(layer).hexdigest()}.tar": layer for layer in layers}
+    root = {"type": "layers", "diff_ids": [f"sha256:{name[:-4]}" for name in named]}
+    arch = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
+    described = json.dumps({"architecture": arch, "os": "linux", "config": config, "rootfs": root})
+    index = json.dumps([{"Config": "config.json", "RepoTags": ["shop/model:1"], "Layers": list(named)}])
+    file.write_bytes(archive({**named, "config.json": described.encode(), "manifest.json": index.encode()}))
+    return file
+
+
+def test_an_image_runs_with_its_layers_variables_and_folder(model: Model, tmp_path: Path) -> None:
+    libraries = re.findall(r"(/\S+) \(0x", subprocess.run(["ldd", "/bin/sh"], capture_output=True, text=True).stdout)
+    base = {path[1:]: Path(path).read_bytes() for path in ["/bin/sh", *libraries]}
+    script = b"""echo "{\\"files\\": \\"$(echo *)\\", \\"greeting\\": \\"$GREETING $1\\"}" """
+    layers = [archive({**base, "app/old": b""}), archive({"app/.wh.old": b"", "app/read": script})]
+    config = {"Entrypoint": ["sh", "read"], "Cmd": ["world"], "Env": ["GREETING=hello"], "WorkingDir": "/app"}
+    (model.folder / "manifest.toml").write_text(f'format = 1\nname = "{model.name}"\nkind = "command"\n[command]\n')
+    model.push("--image", saved_image(tmp_path / "image.tar", layers, config))
+    assert model.read([b"x"])[0]["output"] == {"files": "read", "greeting": "hello world"}
+
+
+@pytest.mark.parametrize(
+    ("entries", "why"),
+    [
+        ({"../outside": b"x"}, "leads outside"),
+        ({"etc": "/tmp", "etc/outside": b"x"}, "leads outside"),
+        ({"huge": 1 << 40}, "at most 32 GiB"),
+    ],
+)
+def test_an_archive_that_leads_outside_or_is_too_large_is_refused(
+    cluster: Cluster, tmp_path: Path, entries: dict[str, bytes | str | int], why: str
+) -> None:
+    image = saved_image(tmp_path / "unfit.tar", [archive(entries)], {})
+    refused = cluster.attempt("recogniser", "push", "--image", image)
+    assert (refused.returncode, why in refused.stderr) == (2, True), refused.stderr
+    assert json.loads(cluster.run("recogniser", "list", "unfit", "-o", "json")) == []
