@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use rebound_agent_protocol::layer::MAX_VERSION_BYTES;
 use rebound_agent_protocol::manifest::{
-    Arch, Manifest, ManifestError, Package, SELF_TEST_PHOTO, Target, read_secrets,
+    Arch, MANIFEST_FILE, Manifest, ManifestError, Package, SELF_TEST_PHOTO, Target, read_secrets,
 };
 use rebound_client::{Client, ClientError, file_digest};
 use rebound_console::exit::Failure;
@@ -70,6 +70,13 @@ pub async fn store(client: &Client, source: Source, out: &mut Out) -> Result<v1:
             let name = toml::Value::from(source.name.unwrap_or_else(|| image.short_name()));
             format!("format = 1\nname = {name}\nkind = \"server\"\n")
         }
+        _ if !folder.join(MANIFEST_FILE).exists() => {
+            let why = format!(
+                "{} has no {MANIFEST_FILE}; `rebound recogniser new` writes an example",
+                folder.display()
+            );
+            return Err(PackError::Input(why));
+        }
         _ => Manifest::text(folder).map_err(wrong)?,
     };
     let mut package = Package::default();
@@ -108,6 +115,13 @@ pub async fn store(client: &Client, source: Source, out: &mut Out) -> Result<v1:
     package.arch = package
         .arch
         .or_else(|| own.arch().filter(|_| manifest.has_program()));
+    for (path, bytes) in own.large_files() {
+        out.note(&format!(
+            "The version has {}, of {}.",
+            path.display(),
+            indicatif::HumanBytes(bytes)
+        ));
+    }
     stored.extend(own.store(Target::Folder, &mut sender).await?);
     if stored.iter().map(|stored| stored.layer.bytes).sum::<u64>() > MAX_VERSION_BYTES {
         return Err(too_large());

@@ -31,7 +31,7 @@ RECOGNISERS = Path(os.environ.get("REBOUND_RECOGNISERS") or ROOT / "agent/recogn
 # The programs must see none of the caller's own clusters, logins and settings.
 ENVIRON = {name: value for name, value in os.environ.items() if not name.startswith("REBOUND_")}
 
-# A recogniser that costs nothing. It answers {"sha256": …} of the photo's bytes, and fails on an empty file.
+# A recogniser that costs nothing. It finds no words, answers the "sha256" of the photo, and fails on an empty file.
 DIGEST = r"""
 format = 1
 name = "digest"
@@ -39,7 +39,7 @@ kind = "command"
 [limits]
 photo_timeout_ms = 10000
 [command]
-program = ["/bin/sh", "-c", 'test -s "$0" && printf "{\"sha256\": \"%.64s\"}" "$(sha256sum <"$0")"']
+program = ["/bin/sh", "-c", 'test -s "$0" && printf "{\"words\": [], \"sha256\": \"%.64s\"}" "$(sha256sum <"$0")"']
 max_memory_mib = 64
 """
 
@@ -216,7 +216,7 @@ class Cluster:
             self.add_worker(recogniser)
         return self
 
-    def add_worker(self, recogniser: str = "digest", *flags: str) -> Process:
+    def add_worker(self, recogniser: str = "digest", *flags: str, slots: int = 2) -> Process:
         """Starts a worker with `digest`, or with a recogniser that ships, and waits until it has joined."""
         name, folder = f"worker-{len(self.workers) + 1}", RECOGNISERS
         if recogniser == "digest":
@@ -226,7 +226,7 @@ class Cluster:
         else:
             need("onnx-runtime", (CACHE / "onnxruntime/libonnxruntime.so").exists(), "run `make runtime`")
             need("models", (folder / "shelf/det.onnx").exists(), "run `make models`")
-        command = [PROGRAMS / "rebound-agent", "run", "--server", self.addresses(), "--name", name, "--slots", 2]
+        command = [PROGRAMS / "rebound-agent", "run", "--server", self.addresses(), "--name", name, "--slots", slots]
         command += ["--data-dir", self.folder / name, "--recognisers", folder, "--recogniser", recogniser]
         command += ["--allow-url", self.photos.url, *flags]
         if self.admin:

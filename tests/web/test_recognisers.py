@@ -63,8 +63,28 @@ def test_a_model_loads_once_forms_batches_and_gets_its_context(model: Model) -> 
     assert len({output["loaded"] for output in outputs}) <= slots
     assert 1 < max(output["batch"] for output in outputs) <= 4
     assert int(outputs[0]["threads"]) >= 1
-    assert (bad["cause"], "this is no shelf" in bad["message"]) == ("input", True)
+    assert (bad["cause"], bad["message"].endswith("Entity: BadPhoto: this is no shelf")) == ("input", True)
     assert model.ask("job", "show", job)["resources"]["memory_mib"] == 100
+
+
+def test_a_server_of_another_make_gets_photos_as_its_manifest_says(model: Model) -> None:
+    program = """
+        from http.server import *
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self, body=b"{}"):
+                self.send_response(200 if self.path in ["/ready", "/infer"] else 404)
+                self.end_headers()
+                self.wfile.write(body)
+            def do_POST(self):
+                self.do_GET(json.dumps([self.rfile.read(int(self.headers["Content-Length"])).decode("latin-1")[:999]]).encode())
+        HTTPServer(("127.0.0.1", 8000), Handler).serve_forever()
+    """
+    settings = 'port = 8000\nping_path = "/ready"\n'
+    assert "POST /invocations answered 404 Not Found; set `server.path`" in model.write(program, settings).try_push().stderr
+    model.write(program, settings + """path = "/infer"\njson = '{"photo": "$BASE64"}'""").push()
+    assert model.read([b"shelf"])[0]["output"] == ['{"photo": "c2hlbGY="}']
+    model.write(program, settings + 'path = "/infer"\nform_field = "image"').push()
+    assert re.search(r'name="image"; filename="\w+\.jpg".*\r\n\r\nshelf\r\n--', model.read([b"shelf"])[0]["output"][0], re.S)
 
 
 def test_large_and_binary_answers_are_files(model: Model, tmp_path: Path) -> None:
@@ -89,7 +109,7 @@ def test_logs_show_what_was_printed_also_before_a_hang_and_no_secret_shows(model
     program = """
         key = os.environ["API_KEY"]
         def read(photo):
-            print("reading", photo.content[:4], "with", key)
+            print("reading photo", photo.task, "with", key)
             if photo.content == b"hang":
                 time.sleep(1000)
             if photo.content == b"fail":
@@ -108,7 +128,7 @@ def test_logs_show_what_was_printed_also_before_a_hang_and_no_secret_shows(model
     assert [result["cause"] for result in results] == [None, "timeout", "recogniser", "recogniser"]
     assert results[0]["output"] == {"length": len(secret)}
     logs = [model.ask("task", "logs", job, task)[0]["text"] for task in range(4)]
-    assert ["b'good'" in logs[0], "b'hang'" in logs[1], "Traceback" in logs[2]] == [True] * 3
+    assert ["photo 0 with" in logs[0], "photo 1 with" in logs[1], "Traceback" in logs[2]] == [True] * 3
     shown = [results, logs, model.versions(), model.ask("audit", "list")]
     written = [log.read_text() for log in model.cluster.folder.glob("*.log")]
     assert "hunter2" not in json.dumps([shown, written])
@@ -132,7 +152,7 @@ def test_a_program_reaches_no_keys_no_files_and_no_network(model: Model) -> None
                 "ports": [port for port in photo.parameters.get("ports", []) if reaches(port)],
                 "paths": [path for path in photo.parameters.get("paths", []) if os.path.exists(path)],
                 "writes": [path for path in ["/tmp/a", "serve.py", "/opt/venv/a", "/usr/lib/a"] if writes(path)],
-                "interfaces": [line.split(":")[0].strip() for line in open("/proc/net/dev") if line.split()[1] != "0"],
+                "interfaces": [line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in line],
                 "programs": [open(path).read().strip() for path in glob.glob("/proc/[0-9]*/comm")],
                 "variables": sorted(os.environ),
                 "rights": next(line.split()[1] for line in open("/proc/self/status") if line.startswith("CapEff")),
@@ -147,7 +167,8 @@ def test_a_program_reaches_no_keys_no_files_and_no_network(model: Model) -> None
     asked = json.dumps({"ports": ports, "paths": [*map(str, paths), str(Path.home() / ".cache")]})
     seen = model.read([b"x"], "--parameters", asked)[0]["output"]
     assert (seen["ports"], seen["paths"], seen["writes"]) == ([], [], ["/tmp/a"])
-    assert [name for name in seen["interfaces"] if name[0].islower() and name != "face |bytes"] == ["lo"]
+    # Some kernels give each network tunnels that lead nowhere.
+    assert set(seen["interfaces"]) - {"sit0", "tunl0", "ip6tnl0"} == {"lo"}
     assert not [name for name in seen["programs"] if name.startswith("rebound")]
     assert "PYTEST_VERSION" in os.environ
     assert "PYTEST_VERSION" not in seen["variables"]
@@ -165,9 +186,11 @@ def test_only_admins_push_and_a_version_may_be_for_one_environment(model: Model)
     why = until("a reason", lambda: cluster.client("submitter", other).get(waiting).json()["waiting_for"])
     assert "no worker" in why
     cluster.client("submitter", other).post(f"{waiting}/cancel").raise_for_status()
-    admin, cluster.admin = cluster.admin, []
+    saved = model.folder.parent / "operator"
+    cluster.run("user", "add", "operator", "--environment", other, "--role", "operator", "--token", "--save", saved)
+    admin, cluster.admin = cluster.admin, ["--credentials", str(saved)]
     try:
-        refused = model.try_push(REBOUND_TOKEN=cluster.tokens["submitter", other, "test-submitter"])
+        refused = model.try_push("--environment", other)
     finally:
         cluster.admin = admin
     assert (refused.returncode != 0, "admin" in refused.stderr) == (True, True), refused.stderr

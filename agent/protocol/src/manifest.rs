@@ -250,7 +250,12 @@ impl Manifest {
                 .span()
                 .map_or(0, |span| text[..span.start].matches('\n').count() + 1);
             let problem = error.message().trim_end().replace('\n', " ");
-            ManifestError::new(&file, &format!("line {line}"), problem, "correct that line")
+            let fix = if problem.starts_with("unknown field `secrets`") {
+                "move that line above the first section"
+            } else {
+                "correct that line"
+            };
+            ManifestError::new(&file, &format!("line {line}"), problem, fix)
         })?;
         let settings = check(&file, dir, &document)?;
         Ok(Self {

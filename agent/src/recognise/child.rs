@@ -12,7 +12,7 @@ use std::io::{self, BufReader};
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use image::RgbImage;
 use rebound_agent_protocol::frame::{
@@ -27,6 +27,7 @@ use super::classifier::Classifier;
 use super::command::Command;
 use super::detector::Detector;
 use super::photo::{self, PhotoLimits};
+use super::request::ready;
 use super::server::{self, Fatal};
 use super::session;
 use super::shelf::Shelf;
@@ -90,33 +91,6 @@ fn run(args: &ChildArgs, output: &mut File) -> Result<(), Fatal> {
         Err(FrameError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         served => served.map_err(|error| error.to_string().into()),
     }
-}
-
-/// The first message of a recogniser whose load has begun at `begun`.
-pub(super) fn ready(manifest: &Manifest, begun: Instant) -> FromChild {
-    FromChild::Ready {
-        name: manifest.name.clone(),
-        load_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
-        digest: manifest.digest_hex(),
-    }
-}
-
-/// How long a program may take for the request's photo.
-pub(super) fn time_limit(request: &Request, manifest: &Manifest) -> Duration {
-    Duration::from_millis(match request.timeout_ms {
-        0 => manifest.limits.photo_timeout_ms,
-        asked => asked,
-    })
-}
-
-/// The job's parameters as a JSON object in one line of ASCII, which fits into a header.
-pub(super) fn parameters(request: &Request) -> String {
-    let object = serde_json::from_str(&request.parameters).unwrap_or_else(|_| serde_json::json!({}));
-    let escaped = |unit: u16| match u8::try_from(unit) {
-        Ok(byte @ ..0x7f) => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    object.to_string().encode_utf16().map(escaped).collect()
 }
 
 fn serve(recogniser: &mut LoadedRecogniser, output: &mut File) -> Result<(), FrameError> {

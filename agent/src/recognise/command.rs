@@ -93,7 +93,7 @@ impl Command {
 
     fn run(&self, request: &Request, agent: RawFd, printed: &mut Printed) -> Result<Value, Failure> {
         photo::check_file(&request.path, request.max_photo_bytes)?;
-        let timeout = super::child::time_limit(request, &self.manifest);
+        let timeout = super::request::time_limit(request, &self.manifest);
         let name = self.manifest.program()[0].display();
         let unstarted = |error| Failure::recogniser(format!("{name} cannot be started: {error}"));
         let (path, _copy) = self.show_photo(&request.path).map_err(unstarted)?;
@@ -151,7 +151,7 @@ impl Command {
         let variables = [
             ("REBOUND_JOB", request.job.to_string()),
             ("REBOUND_TASK", request.task.to_string()),
-            ("REBOUND_PARAMETERS", super::child::parameters(request)),
+            ("REBOUND_PARAMETERS", super::request::parameters(request)),
         ];
         let stdout = if self.settings.silent {
             Stdout::Ignored

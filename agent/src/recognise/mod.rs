@@ -26,6 +26,7 @@ pub mod photo;
 mod printed;
 pub mod quality;
 mod regions;
+mod request;
 pub mod resize;
 pub mod runtime;
 pub mod sandbox;

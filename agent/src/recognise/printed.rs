@@ -111,6 +111,14 @@ impl Printed {
         end.chars().map(plain).collect()
     }
 
+    /// Like [`Self::explain`], with only the last line. That is where a traceback names its error.
+    pub fn summarise(&self, what: &str, from: u64) -> String {
+        match self.text(from, LAST_WORDS_BYTES).lines().next_back() {
+            Some(line) => format!("{what}: {}", line.trim()),
+            None => what.to_owned(),
+        }
+    }
+
     /// A message that says what has happened, and then the last words from the position `from` on.
     pub fn explain(&self, what: &str, from: u64) -> String {
         match self.text(from, LAST_WORDS_BYTES).trim() {

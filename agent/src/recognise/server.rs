@@ -22,9 +22,9 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::ChildArgs;
-use super::child::{ready, time_limit};
+use super::request::{ready, time_limit};
 use super::setting::Setting;
-use exchange::{Answer, Client, ExchangeError};
+use exchange::{Answer, Client, ExchangeError, NotReady};
 use process::{End, Process};
 
 /// How long a server gets between SIGTERM and SIGKILL.
@@ -32,6 +32,10 @@ pub const TERMINATE_GRACE: Duration = Duration::from_secs(10);
 
 /// The pause between two questions whether the model is loaded.
 const PING_EVERY: Duration = Duration::from_millis(50);
+
+/// A server that has not known the default path for so long has another one. With a path that the manifest names, 404 may
+/// mean that the model still loads.
+const UNKNOWN_PATH_FOR: Duration = Duration::from_secs(10);
 
 /// The pause before a busy server gets the photo again.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
@@ -126,24 +130,39 @@ impl Server<'_> {
     /// Waits until the model is loaded.
     async fn load(&self) -> Result<(), Fatal> {
         let (limit, mut last) = (self.manifest.load_timeout(), String::new());
+        let is_default = self
+            .manifest
+            .server()
+            .is_some_and(|server| server.ping_path == ServerSettings::default().ping_path);
         let ping = async {
+            let mut unknown_since = None;
             while let Err(why) = self.client.ping().await {
-                last = why;
+                let is_unknown =
+                    is_default && matches!(why, NotReady::Answered(_, reqwest::StatusCode::NOT_FOUND));
+                unknown_since = unknown_since
+                    .or_else(|| Some(Instant::now()))
+                    .filter(|_| is_unknown);
+                last = why.to_string();
+                if unknown_since.is_some_and(|since| since.elapsed() > UNKNOWN_PATH_FOR) {
+                    return false;
+                }
                 sleep(PING_EVERY).await;
             }
+            true
         };
         let waited = tokio::select! {
-            waited = timeout(limit, ping) => waited.map_err(|_| None),
-            end = self.process.ended() => Err(Some(end)),
+            waited = timeout(limit, ping) => Ok(waited),
+            end = self.process.ended() => Err(end),
         };
         let what = match waited {
-            Ok(()) => return Ok(()),
-            Err(Some(end)) => format!("{end} while it loaded"),
-            Err(None) => format!("the server was not ready within {} ms: {last}", limit.as_millis()),
+            Ok(Ok(true)) => return Ok(()),
+            Ok(Ok(false)) => last,
+            Ok(Err(_)) => format!("the server was not ready within {} ms: {last}", limit.as_millis()),
+            Err(end) => format!("{end} while it loaded"),
         };
         let printed = self.process.printed();
         Err(Fatal {
-            message: printed.explain(&what, 0),
+            message: printed.summarise(&what, 0),
             log: printed.text(0, FAILURE_LOG_BYTES),
         })
     }
@@ -182,7 +201,7 @@ impl Server<'_> {
             FAILURE_LOG_BYTES
         };
         let outcome =
-            outcome.map_err(|failure| Failure::new(failure.cause, printed.explain(&failure.message, from)));
+            outcome.map_err(|failure| Failure::new(failure.cause, printed.summarise(&failure.message, from)));
         self.reply(&request, outcome, printed.text(from, kept))
     }
 

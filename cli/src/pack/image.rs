@@ -110,6 +110,18 @@ impl Image {
     fn copy(&self, folder: &Path) -> Result<(), PackError> {
         let name = &self.name;
         let source = match () {
+            _ if Path::new(name).is_file() && name.ends_with("gz") => {
+                // Some versions of skopeo read no compressed archive.
+                let plain = folder.with_extension("tar");
+                let copied = io::copy(
+                    &mut open(Path::new(name))?.take(MAX_VERSION_BYTES),
+                    &mut File::create(&plain)?,
+                )?;
+                if copied == MAX_VERSION_BYTES {
+                    return Err(super::too_large());
+                }
+                format!("docker-archive:{}", plain.display())
+            }
             _ if Path::new(name).is_file() => format!("docker-archive:{name}"),
             _ if TRANSPORTS.iter().any(|transport| name.starts_with(transport)) => name.clone(),
             // No registry may be asked for what was meant as a file.

@@ -35,6 +35,14 @@ pub async fn store(
     };
     package.arch = Some(Arch::OURS);
     package.env.insert("PATH".into(), "/opt/venv/bin:/usr/bin".into());
+    if let (Some(script), Some(list)) = (
+        &project.script,
+        LISTS.iter().find(|list| project.folder.join(list).exists()),
+    ) {
+        out.note(&format!(
+            "The header of {script} names its packages, so {list} does not count."
+        ));
+    }
     let scratch = super::scratch()?;
     let root = scratch.path().join("root");
     let venv = root.join("opt/venv");

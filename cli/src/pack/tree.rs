@@ -113,6 +113,15 @@ impl Tree {
         self.0.insert(name.into(), Entry::Given(content));
     }
 
+    /// The five largest of the files that get layers of their own, with their lengths. A stray file shows among them.
+    pub fn large_files(&self) -> Vec<(&Path, u64)> {
+        let mut files = Vec::from_iter(self.0.iter().map(|(path, entry)| (path.as_path(), entry.bytes())));
+        files.retain(|(_, bytes)| *bytes >= OWN_LAYER_BYTES);
+        files.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+        files.truncate(5);
+        files
+    }
+
     /// The processors for which its programs and libraries were built, if that is one kind.
     pub fn arch(&self) -> Option<Arch> {
         let of = |entry: &Entry| {

@@ -204,6 +204,7 @@ class Job(TypedDict):
     late: int
     name: str
     opened_at: NotRequired[str | None]
+    parameters: NotRequired[Any]
     photos: int
     priority: int
     recogniser: str
@@ -592,6 +593,7 @@ class NewJob(TypedDict):
     labels: NotRequired[dict[str, str]]
     max_attempts: NotRequired[int | None]
     name: NotRequired[str]
+    parameters: NotRequired[dict[str, Any]]
     photos: list[str]
     priority: NotRequired[int | None]
     recogniser: str
@@ -844,6 +846,7 @@ class ReportWarning(TypedDict):
         'upside-down',
         'partial',
         'late-photos',
+        'unusable-results',
     ]
     store: NotRequired[str]
     text: str
@@ -969,6 +972,7 @@ class TaskResult(TypedDict):
     started_at: NotRequired[str | None]
     task: int
     url: str
+    version: NotRequired[str | None]
 
 
 class Token(TypedDict):
@@ -1104,6 +1108,7 @@ class VisitSummary(TypedDict):
     state: VisitState
     store: NotRequired[str | None]
     store_name: NotRequired[str | None]
+    version: NotRequired[str | None]
 
 
 class CatalogueContents(CatalogueRevision):
@@ -1618,6 +1623,7 @@ class Task(TypedDict):
     """
 
     attempts: list[TaskAttempt]
+    logs: list[str]
     result: NotRequired[TaskResult | None]
     state: str
     task: int
@@ -1836,6 +1842,7 @@ class Report(TypedDict):
     prices_not_checked: NotRequired[list[PricesNotCheckedItem]]
     products: NotRequired[list[Product1]]
     questions: NotRequired[list[ReportQuestion]]
+    recognisers: NotRequired[list[str]]
     rep: NotRequired[str]
     retakes: list[ReportRetake]
     revision: int

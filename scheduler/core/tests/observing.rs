@@ -18,6 +18,7 @@ use rebound_core::state::DecisionKind;
 use rebound_core::state::Started;
 use rebound_core::state::recognisers::{NewVersion, RecogniserCommand};
 use rebound_core::types::*;
+use rebound_core::version::{FIRST, PUSH};
 use rebound_core::write::Write as _;
 
 use crate::stage::{EPOCH, Stage};
@@ -62,7 +63,11 @@ struct Harness {
 
 impl Harness {
     fn new() -> Harness {
-        let mut stage = Stage::founded(1, |_| {});
+        Harness::at(FIRST)
+    }
+
+    fn at(version: u16) -> Harness {
+        let mut stage = Stage::founded(1, |config| config.build.versions.newest = version);
         let server = stage.leader().expect("it is alone");
         stage.inbox(server).push(Input::Market(Arc::new(prices())));
         Harness { stage, server }
@@ -461,7 +466,7 @@ fn a_list_of_some_zones_says_nothing_about_the_machines_of_the_others() {
 #[test]
 fn a_trial_buys_one_machine_of_its_architecture_and_the_photos_behind_it_buy_none() {
     for (arch, expected) in [(Arch::X86, vec![1]), (Arch::Arm, vec![])] {
-        let mut harness = Harness::new();
+        let mut harness = Harness::at(PUSH);
         harness.steer(Mode::Act);
         let new = NewVersion {
             name: "shelf".into(),

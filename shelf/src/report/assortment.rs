@@ -80,7 +80,11 @@ impl Report {
 
         // Each step knows better than the one before.
         let mut all: BTreeMap<&str, Presence> = BTreeMap::new();
-        let is_whole = self.complete && self.retakes.iter().all(|retake| retake.answer.is_some());
+        let is_unusable =
+            |warning: &super::Warning| matches!(warning.problem, super::Problem::UnusableResults { .. });
+        let is_whole = self.complete
+            && !self.warnings.iter().any(is_unusable)
+            && self.retakes.iter().all(|retake| retake.answer.is_some());
         let unseen = if is_whole {
             Presence::NotSeen
         } else {
@@ -168,7 +172,7 @@ impl Report {
 
     /// The own products whose places were photographed. None until the visit has ended.
     fn sought<'a>(&self, index: &'a Index) -> impl Iterator<Item = &'a str> {
-        let has_ended = self.complete || self.is_partial() || (self.revision > 0 && self.photos.failed > 0);
+        let has_ended = self.complete || self.is_partial();
         let categories = self.shares.iter().map(|share| share.category.as_str());
         let categories: BTreeSet<&str> = categories.filter(|name| has_ended && !name.is_empty()).collect();
         let sought = index

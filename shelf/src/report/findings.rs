@@ -39,7 +39,9 @@ impl Report {
         let counts = Photos::new(photos, visit.photos.len());
         let is_unusable = |(_, photo): &(u32, &&Photo)| matches!(photo.outcome, Outcome::Unusable(_));
         let unusable = Vec::from_iter((0..).zip(photos).filter(is_unusable).map(|(at, _)| at));
-        let complete = visit.closed && !visit.partial && counts.waiting == 0 && unusable.is_empty();
+        let complete = visit.closed && !visit.partial && counts.waiting == 0;
+        // What a photo without a usable result shows is not known, so nothing may be called missing.
+        let is_all_read = complete && unusable.is_empty();
         let store = store(&visit.store, catalogue);
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
@@ -89,7 +91,7 @@ impl Report {
             scene: &scene,
             rules: &rules,
             fits: &fits,
-            coverage: &Coverage::new(&scene, &rules, &fits, complete, &retakes, &sections),
+            coverage: &Coverage::new(&scene, &rules, &fits, is_all_read, &retakes, &sections),
             unknown: &unknown,
             likeness: &likeness,
             photos,

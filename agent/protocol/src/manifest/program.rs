@@ -70,6 +70,8 @@ pub struct ServerSettings {
     pub path: String,
     /// If set, the photo is sent as a file in this field of a form, and not as the request's whole body.
     pub form_field: Option<String>,
+    /// If set, this JSON is the request's body, with the encoded photo in place of `$BASE64`.
+    pub json: Option<String>,
     /// Further environment variables of the program. `$PORT` stands for the port here too.
     pub env: BTreeMap<String, String>,
 }
@@ -84,6 +86,7 @@ impl Default for ServerSettings {
             ping_path: "/ping".to_owned(),
             path: "/invocations".to_owned(),
             form_field: None,
+            json: None,
             env: BTreeMap::new(),
         }
     }
@@ -116,6 +119,17 @@ impl ServerSettings {
         }
         if !self.form_field.as_deref().is_none_or(is_variable) {
             return wrong("form_field", "is not a name", "use letters, digits and _");
+        }
+        if self
+            .json
+            .as_ref()
+            .is_some_and(|json| !json.contains("$BASE64") || self.form_field.is_some())
+        {
+            return wrong(
+                "json",
+                "does not say where the photo goes",
+                "write $BASE64 there, and set no `form_field`",
+            );
         }
         if !self.env.keys().all(|name| is_variable(name)) {
             return wrong("env", "has a key that is not a name", "use letters, digits and _");

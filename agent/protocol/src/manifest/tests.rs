@@ -176,12 +176,12 @@ fn text_that_is_not_utf8_and_files_too_large_are_refused() {
             .to_string()
             .contains("not valid UTF-8")
     );
-    fs::write(dir.join(MANIFEST_FILE), vec![b'#'; 64 * 1024 + 1]).unwrap();
+    fs::write(dir.join(MANIFEST_FILE), vec![b'#'; 256 * 1024 + 1]).unwrap();
     assert!(
         Manifest::load(&dir)
             .unwrap_err()
             .to_string()
-            .contains("larger than 65536 bytes")
+            .contains("larger than 262144 bytes")
     );
 }
 

@@ -317,7 +317,7 @@ fn a_run_that_overtakes_is_fetched_at_once_and_gets_the_next_slot() {
 fn photos_of_a_server_share_a_slot_and_its_memory() {
     let mut agent = Agent::joined(2);
     let mut server = spec(2, "shelf", 0);
-    server.concurrency = 3;
+    (server.version, server.concurrency) = (Bytes::from_static(&[1; 32]), 3);
     server.resources.as_mut().unwrap().memory_mib = 3_000;
     agent.input(desired(5, 10, vec![run(1, 0, 5, 9, 2)], vec![server]));
     let starts = |actions: Vec<String>| {

@@ -3,17 +3,18 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use percent_encoding::utf8_percent_encode;
 use rebound_agent_protocol::frame::{AnswerFile, FailureCause, MAX_RESULT_BYTES, Request};
 use rebound_agent_protocol::manifest::ServerSettings;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
-use reqwest::{RequestBuilder, Response};
+use reqwest::{RequestBuilder, Response, StatusCode};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
-use crate::recognise::child::parameters;
 use crate::recognise::printed::IN_URLS;
+use crate::recognise::request::parameters;
 use crate::recognise::setting::Setting;
 
 /// Largest answer, in bytes: the largest file of the file store.
@@ -32,6 +33,17 @@ pub struct Answer {
     /// The answer, or an [`AnswerFile`].
     pub result: Value,
     pub file: Option<PathBuf>,
+}
+
+/// Why a server does not count as loaded. Each has the URL that was tried.
+#[derive(Debug, thiserror::Error)]
+pub enum NotReady {
+    #[error("GET {0} answered {1}; see `server.ping_path`")]
+    Answered(String, StatusCode),
+    #[error("nothing listens on {0}; see `server.port`")]
+    Deaf(String),
+    #[error("GET {0} got no answer")]
+    Silent(String),
 }
 
 /// Why an exchange has no [`Answer`].
@@ -92,14 +104,14 @@ impl<'a> Client<'a> {
         })
     }
 
-    /// Succeeds if the model is loaded. The error says what has happened instead.
-    pub async fn ping(&self) -> Result<(), String> {
+    /// Succeeds if the model is loaded.
+    pub async fn ping(&self) -> Result<(), NotReady> {
         let url = format!("{}{}", self.origin, self.settings.ping_path);
         match self.http.get(&url).timeout(PING_TIMEOUT).send().await {
             Ok(response) if response.status().is_success() => Ok(()),
-            Ok(response) => Err(format!("GET {url} answered {}", response.status())),
-            Err(error) if error.is_connect() => Err(format!("nothing listens on {}", self.origin)),
-            Err(_) => Err(format!("GET {url} got no answer")),
+            Ok(response) => Err(NotReady::Answered(url, response.status())),
+            Err(error) if error.is_connect() => Err(NotReady::Deaf(self.origin.clone())),
+            Err(_) => Err(NotReady::Silent(url)),
         }
     }
 
@@ -122,6 +134,10 @@ impl<'a> Client<'a> {
             }
             429 | 503 => return Err(ExchangeError::Busy),
             400 | 413 | 415 | 422 => FailureCause::Input,
+            404 | 405 => {
+                let what = format!("POST {} answered {status}; set `server.path`", self.settings.path);
+                return Err(refused(FailureCause::Recogniser, what, body));
+            }
             _ => FailureCause::Recogniser,
         };
         Err(refused(cause, format!("the server answered {status}"), body))
@@ -143,6 +159,10 @@ impl<'a> Client<'a> {
             .header("Rebound-Task", request.task)
             .header("Rebound-Parameters", parameters(request))
             .header("X-Amzn-SageMaker-Custom-Attributes", parameters(request));
+        if let Some(json) = &self.settings.json {
+            let body = json.replace("$BASE64", &BASE64_STANDARD.encode(photo));
+            return post.header(CONTENT_TYPE, "application/json").body(body);
+        }
         let Some(field) = &self.settings.form_field else {
             return post.header(CONTENT_TYPE, content_type).body(photo.clone());
         };

@@ -1,5 +1,6 @@
 //! `rebound recogniser push`: stores a version, and follows its trial.
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,12 +13,37 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{clean, parse_duration};
 use rebound_console::wait;
 use rebound_proto::v1::{PushRequest, RecogniserVersion, VersionState};
+use tokio::sync::Notify;
 
 use super::audience;
 use crate::pack::{self, Image, Source};
 
 /// The recognisers that can be pushed by name.
 const SHIPPED: [&str; 4] = ["grocery81", "shelf", "shelf-large", "shelf-text"];
+
+/// After a trial has run for so long, the user learns what it may be doing.
+const SLOW_TRIAL: Duration = Duration::from_secs(20);
+
+/// Words in the log of a failed trial, and what they usually mean.
+const HINTS: [(&[&str], &str); 3] = [
+    (
+        &["status 0 while it loaded"],
+        "A server must keep running. In Python, end the file with `serve(function)`.",
+    ),
+    (
+        &[
+            "name resolution",
+            "service not known",
+            "Network is unreachable",
+            "Connection refused",
+        ],
+        "A pushed program has no network. Put what it downloads into its folder.",
+    ),
+    (
+        &["Read-only file system"],
+        "A pushed program can write only under /tmp.",
+    ),
+];
 
 /// Options of `rebound recogniser push`.
 #[derive(Debug, Args)]
@@ -120,15 +146,32 @@ async fn follow(ctx: &mut Context, client: &Client, version: &RecogniserVersion)
         "Job {} tries {} on its sample.",
         version.trial_job, version.recogniser
     ));
-    let mut said = String::new();
-    let ended = wait::follow(client, version.trial_job, |job| {
+    let (job, out) = (version.trial_job, RefCell::new(&mut ctx.out));
+    let (mut said, has_begun) = (String::new(), Notify::new());
+    let ended = wait::follow(client, job, |job| {
         if !job.waiting_for.is_empty() && job.waiting_for != said {
             said.clone_from(&job.waiting_for);
-            ctx.out.note(&format!("It waits: {}.", clean(&said)));
+            out.borrow_mut().note(&format!("It waits: {}.", clean(&said)));
+        }
+        if job.given > 0 {
+            has_begun.notify_one();
         }
         Ok(())
     });
-    ended.await.map(drop)
+    let reassure = async {
+        has_begun.notified().await;
+        tokio::time::sleep(SLOW_TRIAL).await;
+        out.borrow_mut().note(&format!(
+            "A worker still fetches or loads it. A wrong `port` or `ping_path` looks the same until the time for loading \
+             is over. To end the trial: rebound job cancel {job} --in-environment {}",
+            clean(&version.trial_environment)
+        ));
+        std::future::pending().await
+    };
+    tokio::select! {
+        ended = ended => ended.map(drop),
+        never = reassure => never,
+    }
 }
 
 /// Shows what a version printed during its trial, and returns the failure.
@@ -140,11 +183,13 @@ async fn broken(ctx: &mut Context, client: &Client, version: &RecogniserVersion)
     let log = logs.unwrap_or_default().pop().unwrap_or_default().text;
     log.lines()
         .for_each(|line| ctx.out.note(&format!("| {}", clean(line))));
-    // The message ends like the log.
-    let why = match version.why.split_once('\n') {
-        Some((first, _)) if !log.is_empty() && !ctx.out.quiet => first,
-        _ => &version.why,
-    };
+    let why = version.why.lines().next_back().unwrap_or_default();
+    let hint = HINTS
+        .iter()
+        .find(|(signs, _)| signs.iter().any(|sign| why.contains(sign) || log.contains(sign)));
+    if let Some((_, hint)) = hint {
+        ctx.out.note(hint);
+    }
     Failure::failed(format!(
         "{} has failed its trial, and gets no photos: {why}",
         version.recogniser

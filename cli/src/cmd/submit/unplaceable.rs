@@ -60,10 +60,14 @@ pub async fn diagnose(client: &Client, recogniser: &str, submitted: &[Submitted]
     let reply = client.workers_reply().await.unwrap_or_default();
     // If the user is allowed to see only some workers, ignore the list: a hidden worker might have the recogniser.
     let workers = if reply.partial { Vec::new() } else { reply.workers };
-    Some(explain(recogniser, &workers))
+    let versions = client.versions("").await.unwrap_or_default();
+    let pushed = versions
+        .iter()
+        .filter_map(|version| version.recogniser.split('@').next());
+    Some(explain(recogniser, &workers, pushed.map(str::to_owned)))
 }
 
-fn explain(recogniser: &str, workers: &[Worker]) -> Unplaceable {
+fn explain(recogniser: &str, workers: &[Worker], pushed: impl IntoIterator<Item = String>) -> Unplaceable {
     let name = recogniser.split('@').next().unwrap_or(recogniser);
     let is_there = |worker: &&Worker| matches!(worker.state.as_str(), "active" | "draining");
     let names = |worker: &'_ Worker| {
@@ -74,7 +78,7 @@ fn explain(recogniser: &str, workers: &[Worker]) -> Unplaceable {
             .collect::<Vec<_>>()
     };
     let now: BTreeSet<String> = workers.iter().filter(is_there).flat_map(names).collect();
-    let lately: BTreeSet<String> = workers.iter().flat_map(names).collect();
+    let lately: BTreeSet<String> = workers.iter().flat_map(names).chain(pushed).collect();
     if now.is_empty() || now.contains(name) {
         let note =
             "Accepted, but no worker that could run it is there now; `rebound worker list` shows who is.";
@@ -142,11 +146,12 @@ mod tests {
             worker("lost", &["grocery81"]),
         ];
         let meant = |name| {
-            let lack = explain(name, &workers);
+            let lack = explain(name, &workers, ["mine".to_owned()]);
             (lack.is_offered, lack.nearest)
         };
         assert_eq!(meant("shelf-txet"), (false, Some("shelf-text".into())));
         assert_eq!(meant("grocery18@12345678"), (false, Some("grocery81".into())));
+        assert_eq!(meant("mien"), (false, Some("mine".into())));
         assert_eq!(meant("barcodes"), (false, None), "nothing is near");
         assert_eq!(
             meant("grocery81"),
@@ -162,7 +167,7 @@ mod tests {
 
     #[test]
     fn without_workers_no_name_is_called_wrong() {
-        let lack = explain("shelf-txet", &[]);
+        let lack = explain("shelf-txet", &[], []);
         assert!(lack.note.contains("no worker that could run it"), "{}", lack.note);
         assert_eq!(lack.nearest, None);
     }

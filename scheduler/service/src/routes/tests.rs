@@ -87,6 +87,7 @@ fn each_role_has_its_calls() {
         "Fleet/MapTable",
         "Operator/Environments",
         "Operator/Workers",
+        "Recognisers/List",
     ];
     let monitors = [
         "Fleet/Decisions",

@@ -98,7 +98,7 @@ impl World {
                 if slow && self.agents[agent].slower > 1 {
                     self.count(FaultKind::SlowAgent.name());
                 }
-                let outcome = self.version_failure(&spec).map_or(outcome.map(Into::into), Err);
+                let outcome = self.version_outcome(&spec).unwrap_or(outcome).map(Into::into);
                 let notes = AttemptNotes {
                     version: spec.version.first_chunk().copied(),
                     log: outcome.as_ref().err().map_or("", |_| "Traceback").into(),

@@ -19,6 +19,8 @@ const VERSIONS: u64 = 6;
 const NEVER_WORKS: u8 = 1;
 /// The version that fails everything during half of each [`PERIOD`].
 const COMES_AND_GOES: u8 = 2;
+/// The version that reads its sample, and fails photos while the faults last.
+const ONLY_ITS_SAMPLE: u8 = 3;
 const PERIOD: u64 = 40 * SECOND;
 /// Each time the operator acts: the chance that it does something with versions, in ppm.
 const ACTS_PPM: u64 = 400_000;
@@ -112,11 +114,18 @@ impl World {
         }
     }
 
-    /// The failure that the version of this spec has now, if any.
-    pub(super) fn version_failure(&self, spec: &v1::Spec) -> Option<Failure> {
+    /// What a pushed version makes of a photo now; `None`: the same as any recogniser.
+    pub(super) fn version_outcome(&self, spec: &v1::Spec) -> Option<Result<Vec<u8>, Failure>> {
         let is_out = !self.calm && self.now % PERIOD > PERIOD / 2;
-        let number = *spec.version.first()?;
-        (number == NEVER_WORKS || (number == COMES_AND_GOES && is_out))
-            .then(|| Failure::new(v1::Cause::Recogniser, "ImportError"))
+        let failure = Err(Failure::new(v1::Cause::Recogniser, "ImportError"));
+        match *spec.version.first()? {
+            NEVER_WORKS => Some(failure),
+            COMES_AND_GOES if is_out => Some(failure),
+            ONLY_ITS_SAMPLE if !self.calm && !spec.trial => Some(failure),
+            number if number % 2 == 0 => {
+                Some(Ok(format!(r#"{{"answer_file":"{}"}}"#, "ab".repeat(32)).into()))
+            }
+            _ => None,
+        }
     }
 }

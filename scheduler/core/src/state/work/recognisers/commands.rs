@@ -320,7 +320,9 @@ impl State {
         if choices.iter().any(|(_, choice)| choice.current == Some(id)) {
             return Err(invalid(
                 "recogniser",
-                format!("{label} is in use; `rebound recogniser use` chooses another"),
+                format!(
+                    "{label} is in use; `rebound recogniser use` chooses another, or none with --installed"
+                ),
             ));
         }
         let uses = |spec| {
