@@ -56,6 +56,17 @@ patiently test -s /srv/s3/home/boot/admin-invitation
 HOME=/root /opt/rebound/rebound login "$(cat /srv/s3/home/boot/admin-invitation)" && passed the first admin logs in
 rebound-admin worker token create >/srv/s3/home/token
 """
+PUSHES = """
+trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
+export XDG_CACHE_HOME=/var/tmp
+pushed() {
+  name=$(rebound-admin recogniser push --wait-timeout 10m "$@")
+  job=$(echo s3://photos/1.jpg | rebound-admin submit - --recogniser "$name" --quiet)
+  rebound-admin job wait "$job" --wait-timeout 10m && rebound-admin job results "$job" -o json
+}
+pushed /srv/folder | grep "metadata=no files=no,no" && passed a pushed program reaches no metadata service
+pushed /srv/imaged --image oci:/srv/image | grep "in the image" && passed an image runs under the unit
+"""
 FIRST_BOOT = """
 trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
 echo s3://photos/1.jpg | rebound-admin submit - --recogniser grocery81 --wait --wait-timeout 10m \\
@@ -132,7 +143,28 @@ def lightened(archive: Path) -> Path:
     return light
 
 
-def user_data(archive: Path, has_slots: bool) -> str:
+def pushable(folder: Path) -> dict[str, Path | str]:
+    """A folder and an image for PUSHES. The machine lacks skopeo, so the image is as that program would copy it."""
+    libraries = re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", "/bin/sh"], text=True))
+    with tarfile.open(folder / "layer", "w", dereference=True) as layer:
+        for path in ["/bin/sh", *libraries]:
+            layer.add(path)
+    config = {"Entrypoint": ["/bin/sh", "-c"], "Cmd": ["""test -d /proc/self && echo '["in the image"]'"""]}
+    manifest = 'format = 1\nname = "{}"\nkind = "command"\nlimits.photo_timeout_ms = 99000\n[command]\n'
+    return {
+        "/usr/local/bin/skopeo": '#!/bin/sh\nfor last; do :; done\ncp -r /srv/image "${last#dir:}"\n',
+        "/srv/image/manifest.json": json.dumps(
+            {"config": {"digest": "sha256:0c"}, "layers": [{"digest": "sha256:01"}]}
+        ),
+        "/srv/image/0c": json.dumps({"architecture": "amd64", "config": config}),
+        "/srv/image/01": folder / "layer",
+        "/srv/imaged/manifest.toml": manifest.format("imaged"),
+        "/srv/folder/manifest.toml": manifest.format("folder") + 'program = ["./probe"]\n',
+        "/srv/folder/probe": PROBE,
+    }
+
+
+def user_data(archive: Path, steps: str) -> str:
     release = {"region": "eu-west-1", "bucket": "home", "key": "rebound.tar.gz", "version": "1"}
     release["sha256"] = hashlib.sha256(archive.read_bytes()).hexdigest()
     server = rendered("server.sh", **release, volume=VOLUME, config=SETTINGS, log_group="servers", cluster="shelves")
@@ -141,7 +173,7 @@ def user_data(archive: Path, has_slots: bool) -> str:
     beside = rendered("server-slots.sh", **places, number="1", role="worker", slots="1")
     parts = MIMEMultipart()
     for script in (
-        [server + beside, STEPS + SLOTS] if has_slots else [server, STEPS + INVITE, worker, STEPS + FIRST_BOOT]
+        [server + beside, STEPS + steps] if steps == SLOTS else [server, STEPS + INVITE, worker, STEPS + steps]
     ):
         parts.attach(MIMEText(script, "x-shellscript"))
     return parts.as_string()
@@ -188,7 +220,7 @@ def assert_passed(console: str, steps: str) -> None:
     assert "0 loaded units listed" in console, f"a unit has failed\n{console[-8000:]}"
 
 
-def make_machine(tmp_path: Path, has_slots: bool = False) -> tuple[Path, Path]:
+def make_machine(tmp_path: Path, steps: str) -> tuple[Path, Path]:
     """Returns its disk and its data volume."""
     need("qemu", (QEMU / "root.img").exists(), "run tests/aws/qemu/prepare.sh as root")
     packed = subprocess.check_output(["bash", ROOT / "deploy/package.sh", "--for-tests", PROGRAMS, tmp_path], text=True)
@@ -210,12 +242,12 @@ def make_machine(tmp_path: Path, has_slots: bool = False) -> tuple[Path, Path]:
         "/usr/local/bin/aws": Path(__file__).with_name("qemu") / "aws",
         "/srv/s3/home/rebound.tar.gz": archive,
         "/srv/s3/photos/1.jpg": next((tmp_path / "photos").glob("*.jpg")),
-        "/var/lib/cloud/seed/nocloud/user-data": user_data(archive, has_slots),
+        "/var/lib/cloud/seed/nocloud/user-data": user_data(archive, steps),
         "/srv/probe": PROBE,
         "/opt/rebound/recognisers/probe/manifest.toml": 'format = 1\nname = "probe"\nkind = "command"\n'
         'limits = { photo_timeout_ms = 99000 }\ncommand = { program = ["/srv/probe"] }\n',
     }
-    make_disk(disk, {**FILES, **more})
+    make_disk(disk, {**FILES, **more, **pushable(tmp_path)})
     with volume.open("wb") as blank:
         blank.truncate(4 << 30)
     archive.unlink()
@@ -223,7 +255,7 @@ def make_machine(tmp_path: Path, has_slots: bool = False) -> tuple[Path, Path]:
 
 
 def test_the_worker_beside_a_server_is_confined(tmp_path: Path) -> None:
-    disk, volume = make_machine(tmp_path, has_slots=True)
+    disk, volume = make_machine(tmp_path, SLOTS)
     console = boot(disk, volume, tmp_path / "console.log")
     assert_passed(console, SLOTS)
     assert "could reach the metadata service" in console
@@ -232,7 +264,7 @@ def test_the_worker_beside_a_server_is_confined(tmp_path: Path) -> None:
 
 
 def test_a_server_and_a_worker_boot(tmp_path: Path) -> None:
-    disk, volume = make_machine(tmp_path)
+    disk, volume = make_machine(tmp_path, FIRST_BOOT)
     first = boot(disk, volume, tmp_path / "first.log")
     assert_passed(first, INVITE + FIRST_BOOT)
     assert "VolumeInUse" in first and "founded a cluster" in first
@@ -240,5 +272,12 @@ def test_a_server_and_a_worker_boot(tmp_path: Path) -> None:
     second = boot(disk, volume, tmp_path / "second.log")
     assert_passed(second, SECOND_BOOT)
     assert "founded a cluster" not in second
+    for large in (disk, volume):
+        large.unlink()
+
+
+def test_pushed_programs_run_in_their_sandbox_under_the_unit(tmp_path: Path) -> None:
+    disk, volume = make_machine(tmp_path, PUSHES)
+    assert_passed(boot(disk, volume, tmp_path / "console.log"), PUSHES)
     for large in (disk, volume):
         large.unlink()

@@ -100,8 +100,9 @@ def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path, ki
         assert packed.returncode == 0, packed.stderr
         listed = subprocess.check_output(["tar", "-tf", packed.stdout.strip()], text=True).split()
         assert ("opt/rebound/rebound" in listed) == (not kind)
-        paths = re.findall(r" ((?:opt|usr)/\S+)", (ROOT / "deploy/aws/user-data/worker.sh").read_text())
-        subprocess.run(["tar", "-xzf", packed.stdout.strip(), "-C", tmp_path, *paths], check=True)
+        paths = re.findall(r" '?((?:opt|usr)/[^\s']+)", (ROOT / "deploy/aws/user-data/worker.sh").read_text())
+        subprocess.run(["tar", "-xzf", packed.stdout.strip(), "-C", tmp_path, "--wildcards", *paths], check=True)
+        assert os.access(tmp_path / "opt/rebound/libexec/bwrap", os.X_OK)
         return sorted((tmp_path / "opt/rebound/recognisers").iterdir())
 
     assert [folder.name for folder in on_worker(package())] == ["shelf"]

@@ -116,7 +116,9 @@ def first_report(world):
     enter, policy, *upload, report = MANUAL[[one.startswith("tofu init") for one in MANUAL].index(True) + 1 :]
     if not (ROOT / "agent/recognisers/shelf-large").exists():
         # The world reaches no model hub. A folder with this name counts first.
-        small = shutil.copytree(ROOT / "agent/recognisers/shelf", world.module.folder / "shelf-large", dirs_exist_ok=True)
+        small = shutil.copytree(
+            ROOT / "agent/recognisers/shelf", world.module.folder / "shelf-large", dirs_exist_ok=True
+        )
         manifest = small / "manifest.toml"
         manifest.write_text(re.sub(r'^name *= "shelf"$', 'name = "shelf-large"', manifest.read_text(), flags=re.M))
     with laptop(world) as run:

@@ -1,8 +1,8 @@
 """Measures what a pushed model costs beyond the model itself. Each figure is a ratio within one run.
 
-`photo` and `weights` push the ResNet-18 of docs/apps/MODELS.md, so they download PyTorch and need 20 GB of disk. `photo`
-compares processor time with a plain loop and with Ray, and `weights` times a new version. `fetch` times a new worker
-with a version of 1 GB, and watches the servers' memory while 20 workers fetch it.
+`photo` compares processor time with a plain loop and with Ray, and `weights` times a new version. Both push the
+ResNet-18 of docs/apps/MODELS.md, so they download PyTorch and need 25 GB of disk. `fetch` times a new worker with a
+version of 1 GB, and watches the servers' memory while 20 workers fetch it.
 """
 
 import argparse
@@ -20,7 +20,7 @@ from harness import ROOT, Cluster, temporary_cluster, until
 from pushing import Model
 
 ROUNDS = 3
-UV = Path(sys.executable).with_name("uv")
+UV = str(Path(sys.executable).with_name("uv"))
 SERVE = re.findall(r"```python\n(.*?)```", (ROOT / "docs/apps/MODELS.md").read_text(), re.S)[0]
 
 # Both peers load the model, read one photo, and then read all photos for each line on stdin.
@@ -66,7 +66,16 @@ def processor_seconds(roots: list[int]) -> float:
 def resnet(cluster: Cluster) -> Model:
     model = Model(cluster, cluster.folder).write("", 'env.OMP_NUM_THREADS = "1"\n[resources]\nmemory_mib = 1500')
     (model.folder / "serve.py").write_text(SERVE)
-    download = ["tool", "run", "hf", "download", "timm/resnet18.a1_in1k", "model.safetensors", "--local-dir", model.folder]
+    download = [
+        "tool",
+        "run",
+        "hf",
+        "download",
+        "timm/resnet18.a1_in1k",
+        "model.safetensors",
+        "--local-dir",
+        str(model.folder),
+    ]
     subprocess.run([UV, *download], check=True, stdout=subprocess.DEVNULL)
     began = time.monotonic()
     version = model.push()
@@ -75,41 +84,51 @@ def resnet(cluster: Cluster) -> Model:
     return model
 
 
+def answer(peer: subprocess.Popen[str]) -> list[str]:
+    assert peer.stdout
+    return peer.stdout.readline().split()
+
+
 def start_peer(model: Model, name: str, photos: list[Path]) -> subprocess.Popen[str]:
     venv = model.cluster.folder / "venv"
     if not venv.exists():
         subprocess.run([UV, "venv", "--quiet", venv], check=True)
-        install = [UV, "pip", "install", "--quiet", "--compile-bytecode", "--python", venv]
+        install = [UV, "pip", "install", "--quiet", "--compile-bytecode", "--python", str(venv)]
         subprocess.run([*install, "--requirements", model.folder / "pylock.toml"], check=True)
         subprocess.run([*install, "ray"], check=True)
     environ = os.environ | {"OMP_NUM_THREADS": "1", "RAY_USAGE_STATS_ENABLED": "0"}
-    command = [venv / "bin/python", "-c", PEER, name, *photos]
+    command = [str(venv / "bin/python"), "-c", PEER, name, *map(str, photos)]
     peer = subprocess.Popen(command, cwd=model.folder, env=environ, stdin=-1, stdout=-1, text=True)
-    assert peer.stdout.readline()
+    assert answer(peer)
     return peer
 
 
 def photo(cluster: Cluster, photos: list[Path]) -> None:
-    model, times = resnet(cluster), {"plain": [], "ray": [], "rebound": []}
+    model = resnet(cluster)
+    times: dict[str, list[float]] = {"plain": [], "ray": [], "rebound": [], "of it, the servers": []}
     listed = cluster.folder / "photos.txt"
     listed.write_text("\n".join(cluster.photos.add(path.read_bytes()) for path in photos))
-    ours = [one.process.pid for one in [*cluster.servers, *cluster.workers]]
+    ours = [one.process.pid for one in [*cluster.servers, *cluster.workers] if one.process]
     for _ in range(ROUNDS):
         labels = {}
         for name in ["plain", "ray"]:
             with start_peer(model, name, photos) as peer:
                 before = processor_seconds([peer.pid])
                 print(file=peer.stdin, flush=True)
-                labels[name] = peer.stdout.readline().split()
+                labels[name] = answer(peer)
                 times[name].append(processor_seconds([peer.pid]) - before)
+        of_servers = processor_seconds(ours[:-1])
         before = processor_seconds(ours) + sum(os.times()[2:4])
         job = model.ask("submit", listed, "--recogniser", model.name, "--wait")[0]["job"]
         results = model.ask("job", "results", job)
         times["rebound"].append(processor_seconds(ours) + sum(os.times()[2:4]) - before)
+        times["of it, the servers"].append(processor_seconds(ours[:-1]) - of_servers)
         assert [result["output"]["top"][0]["label"] for result in results] == labels["plain"] == labels["ray"]
     for name, seconds in times.items():
         ratios = sorted(round(own / plain, 3) for own, plain in zip(seconds, times["plain"], strict=True))
-        print(f"{name}: {1000 * statistics.median(seconds) / len(photos):.1f} ms a photo; of the plain loop's: {ratios}")
+        print(
+            f"{name}: {1000 * statistics.median(seconds) / len(photos):.1f} ms a photo; of the plain loop's: {ratios}"
+        )
 
 
 def weights(cluster: Cluster, photos: list[Path]) -> None:
@@ -130,9 +149,11 @@ def weights(cluster: Cluster, photos: list[Path]) -> None:
         print(f"from push to the first result: {time.monotonic() - began:.1f} s; a plain load: {load:.1f} s")
 
 
-def fetch(cluster: Cluster, _: list[Path]) -> None:
+def fetch(cluster: Cluster, _photos: list[Path]) -> None:
     load = "weights = open('weights', 'rb').read()\n"
-    model = Model(cluster, cluster.folder).write(load + "del weights\nserve(lambda photo: time.sleep(len(photo.content) == 2))")
+    model = Model(cluster, cluster.folder).write(
+        load + "del weights\nserve(lambda photo: time.sleep(len(photo.content) == 2))"
+    )
     # Of each number in real weights, about one byte can be compressed.
     with (model.folder / "weights").open("wb") as file:
         for _ in range(100):
@@ -156,12 +177,14 @@ def fetch(cluster: Cluster, _: list[Path]) -> None:
         assert model.results(job)[0]["outcome"] == "succeeded"
         took = time.monotonic() - began
         print(f"a new worker's first result: {took:.1f} s; plainly: {plain:.1f} s; ratio {took / plain:.2f}")
+        assert worker.process
         worker.process.terminate()
         worker.process.wait()
         shutil.rmtree(cluster.folder / worker.log.stem)
     workers = [cluster.add_worker() for _ in range(20)]
     before = [server.memory_mib("VmRSS") for server in cluster.servers]
     for server in cluster.servers:
+        assert server.process
         Path(f"/proc/{server.process.pid}/clear_refs").write_text("5")
     model.submit([b"xx"] * 400)
     until("all have it", lambda: all("version is fetched" in one.log.read_text() for one in workers), 900, pause=1)

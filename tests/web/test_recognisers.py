@@ -80,11 +80,16 @@ def test_a_server_of_another_make_gets_photos_as_its_manifest_says(model: Model)
         HTTPServer(("127.0.0.1", 8000), Handler).serve_forever()
     """
     settings = 'port = 8000\nping_path = "/ready"\n'
-    assert "POST /invocations answered 404 Not Found; set `server.path`" in model.write(program, settings).try_push().stderr
+    assert (
+        "POST /invocations answered 404 Not Found; set `server.path`"
+        in model.write(program, settings).try_push().stderr
+    )
     model.write(program, settings + """path = "/infer"\njson = '{"photo": "$BASE64"}'""").push()
     assert model.read([b"shelf"])[0]["output"] == ['{"photo": "c2hlbGY="}']
     model.write(program, settings + 'path = "/infer"\nform_field = "image"').push()
-    assert re.search(r'name="image"; filename="\w+\.jpg".*\r\n\r\nshelf\r\n--', model.read([b"shelf"])[0]["output"][0], re.S)
+    assert re.search(
+        r'name="image"; filename="\w+\.jpg".*\r\n\r\nshelf\r\n--', model.read([b"shelf"])[0]["output"][0], re.S
+    )
 
 
 def test_large_and_binary_answers_are_files(model: Model, tmp_path: Path) -> None:
@@ -95,7 +100,10 @@ def test_large_and_binary_answers_are_files(model: Model, tmp_path: Path) -> Non
     """).push()
     job = model.submit([b"\xff\x00mask", b"long"])
     mask, long = (result["output"] for result in model.results(job))
-    assert (mask["answer_file"], long["content_type"]) == (hashlib.sha256(b"ksam\x00\xff").hexdigest(), "application/json")
+    assert (mask["answer_file"], long["content_type"]) == (
+        hashlib.sha256(b"ksam\x00\xff").hexdigest(),
+        "application/json",
+    )
     first, second = (Path(file["path"]) for file in model.ask("job", "download", job, "--to", tmp_path / "out"))
     assert (first.suffix, first.read_bytes()) == (".png", b"ksam\x00\xff")
     assert json.loads(second.read_text()) == list(range(30_000))

@@ -118,6 +118,7 @@ CASES = {
     "GET /v1/jobs/{id}/events": Case(READ),
     "GET /v1/jobs/{id}/results": Case(READ),
     "GET /v1/jobs/{id}/tasks/{task}": Case(READ),
+    "GET /v1/jobs/{id}/tasks/{task}/answer": Case(READ, (404,)),
     "POST /v1/jobs/{id}/cancel": Case(SUBMIT, (200, 409)),
     "POST /v1/jobs/{id}/retry": Case(SUBMIT, (200, 201), names={"id": "{failed}"}),
     **{f"GET /v1/map/{name}": Case(OVERVIEW) for name in "frame series decisions jobs workers pools events".split()},

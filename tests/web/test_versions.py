@@ -12,7 +12,9 @@ from rebound_client import Client, Job
 SAYS = "serve(lambda photo: (time.sleep(0.02), {{'made_by': {}, 'photo': photo.content.hex()[:8]}})[1])"
 
 
-def test_versions_change_under_load_while_leaders_are_killed(new_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+def test_versions_change_under_load_while_leaders_are_killed(
+    new_cluster: Callable[..., Cluster], tmp_path: Path
+) -> None:
     cluster = new_cluster(workers=2)
     model = Model(cluster, tmp_path)
     first = model.write(SAYS.format(1)).push()
@@ -102,13 +104,16 @@ def test_a_rerun_reads_uploads_too_and_counts_the_answers_that_differ(
 def test_a_server_is_told_before_its_worker_ends(new_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     cluster = new_cluster(servers=1)
     model = Model(cluster, tmp_path)
-    model.write("""
+    model.write(
+        """
         # Its name shows outside of the sandbox.
         def rename(name):
             open("/proc/self/comm", "w").write(name)
         signal.signal(signal.SIGTERM, lambda *_: rename(f"told-{os.environ['NAME']}"))
         serve(lambda photo: {})
-    """, f'env.NAME = "{model.name}"').push()
+    """,
+        f'env.NAME = "{model.name}"',
+    ).push()
     process = cluster.workers[0].process
     assert process
     process.terminate()
