@@ -123,7 +123,7 @@ python3 "$HERE/deploy/licences.py" "$machine" "${packages[@]}" >"$own/licenses/N
 notices="$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html"
 if [ -f "$notices" ]; then install -m 0644 "$notices" "$own/licenses/NOTICES-rust.html"; fi
 if $for_worker; then
-  install -D -m 0644 -t "$root/usr/lib/systemd/system" "$HERE/deploy/systemd/rebound-agent.service"
+  install -D -m 0644 -t "$root/usr/lib/systemd/system" "$HERE"/deploy/systemd/rebound-agent*.service
   archives worker-rebound
   exit 0
 fi

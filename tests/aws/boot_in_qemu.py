@@ -55,6 +55,11 @@ INVITE = """
 patiently test -s /srv/s3/home/boot/admin-invitation
 HOME=/root /opt/rebound/rebound login "$(cat /srv/s3/home/boot/admin-invitation)" && passed the first admin logs in
 rebound-admin worker token create >/srv/s3/home/token
+# An earlier unit had DynamicUser=, which left the agent's data like this.
+install -d -m 0700 /var/lib/private
+install -d -m 0700 -o 61234 /var/lib/private/rebound-agent
+install -m 0600 -o 61234 /dev/null /var/lib/private/rebound-agent/earlier
+ln -s private/rebound-agent /var/lib/rebound-agent
 """
 PUSHES = """
 trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
@@ -66,6 +71,7 @@ pushed() {
 }
 pushed /srv/folder | grep "metadata=no files=no,no" && passed a pushed program reaches no metadata service
 pushed /srv/imaged --image oci:/srv/image | grep "in the image" && passed an image runs under the unit
+runuser -u rebound-agent cat /var/lib/rebound-agent/earlier && passed the agent has the data of an earlier unit
 """
 FIRST_BOOT = """
 trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT

@@ -50,7 +50,10 @@ def make_root(folder: Path) -> Path:
     for name, target in {"fd": "", "stdin": "0", "stdout": "1", "stderr": "2", "console": "2"}.items():
         (root / "dev" / name).symlink_to(f"/proc/self/fd/{target}")
     (root / "dev/disk/by-id").mkdir(parents=True)
+    os.mknod(root / "dev/tty", stat.S_IFCHR, os.makedev(5, 0))
     (root / "run/world").mkdir()
+    # A sandbox gets a /proc of its own only if one is mounted that has no file covered.
+    mount("--mkdir", "-t", "proc", "none", root / "run/proc")
     shutil.copy(folder / "identity.pem", root / "run/world")
     return root
 
@@ -93,7 +96,10 @@ def main(folder: Path, endpoint: str) -> None:
     socket.sethostname(folder.name)
     root = make_root(folder)
     with (folder / "pid").open("w") as told:
-        os.chroot(root)
+        # The kernel gives no user namespace to a process whose root is not that of its mounts.
+        os.chdir(root)
+        mount("--no-canonicalize", "--move", ".", "/")
+        os.chroot(".")
         os.chdir("/")
         make_tools({"AWS_ENDPOINT_URL": endpoint} | environ)
         signal.signal(signal.SIGTERM, shut_down)

@@ -48,6 +48,7 @@ def edit(unit: str, lines: str) -> None:
 
 
 def start(unit: str) -> subprocess.Popen[bytes]:
+    systemctl.run_required(unit)
     says = {name: " ".join(values).split() for name, values in systemctl.read(unit).items()}
     assert says["ProtectSystem"] + says["ProtectHome"] + says["PrivateTmp"] == ["strict", "yes", "yes"]
     user, state = (says.get("User", ["61234"])[-1], f"/var/lib/{says['StateDirectory'][0]}")

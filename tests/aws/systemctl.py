@@ -80,10 +80,18 @@ def supervise(unit: str, settings: dict[str, list[str]]) -> None:
         time.sleep(float(["0.1", *settings["RestartSec"]][-1]))
 
 
+def run_required(unit: str) -> None:
+    """Runs the services of the type `oneshot` that this one requires."""
+    for required in map(read, " ".join(read(unit)["Requires"]).split()):
+        if required["Type"] == ["oneshot"]:
+            subprocess.run(shlex.split(required["ExecStart"][0]), check=True)
+
+
 def start(unit: str) -> None:
     pid = RUN / f"{unit}.pid"
     if not unit.endswith(".service") or unit in NEED_A_JOURNAL or pid.exists():
         return
+    run_required(unit)
     settings = read(unit)
     if child := os.fork():
         pid.write_text(str(child))

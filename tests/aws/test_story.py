@@ -140,6 +140,7 @@ def an_own_model_reads_a_prefix(world):
     (folder / "serve.py").write_text("from rebound_client import serve\nserve(lambda photo: [photo.name])\n")
     prefix = world.module.outputs()["photos"]
     with laptop(world) as run:
+        run('eval "$(tofu output -raw tunnel)" &', "until rebound operator ping; do sleep 1; done")
         run(f"PATH=$PATH:{Path(sys.executable).parent} rebound recogniser push {folder}")
         run(f"rebound submit {prefix} --recogniser mine --deadline 1h --wait")
     (version,) = world.json("recogniser", "list", "mine")

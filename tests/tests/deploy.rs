@@ -9,8 +9,8 @@ use rebound_tests::tree;
 #[test]
 fn services_are_shut_in() {
     // The highest acceptable exposure of each service, on the scale of `systemd-analyze security --threshold`: from 0
-    // (best) to 100. The agent must make namespaces and mounts, for the sandboxes of pushed versions.
-    for (unit, worst) in [("rebound-server", 20), ("rebound-agent", 26)] {
+    // (best) to 100. The agent needs namespaces, mounts and openat2, for the sandboxes of pushed versions.
+    for (unit, worst) in [("rebound-server", 20), ("rebound-agent", 28)] {
         let file = tree::root().join(format!("deploy/systemd/{unit}.service"));
         assert!(file.is_file(), "{} is not there", file.display());
         let asked = Command::new("systemd-analyze")

@@ -65,7 +65,7 @@ if [ -n "$archives" ]; then
   echo "$sha256  /var/tmp/rebound.tar.gz" | sha256sum --check --quiet
   tar --extract --gzip --no-overwrite-dir --file /var/tmp/rebound.tar.gz --directory / --wildcards \
     opt/rebound/rebound-agent 'opt/rebound/lib*' opt/rebound/recognisers opt/rebound/licenses \
-    usr/lib/systemd/system/rebound-agent.service
+    'usr/lib/systemd/system/rebound-agent*.service'
   rm /var/tmp/rebound.tar.gz
 fi
 wait "$invited"
