@@ -1,10 +1,12 @@
 """A recogniser's weeks: new versions, broken ones, going back, and comparing."""
 
+import shutil
+import subprocess
 import threading
 from collections.abc import Callable
 from pathlib import Path
 
-from harness import Cluster, until
+from harness import Cluster, need, until
 from pushing import Model
 from rebound_client import Client, Job
 
@@ -126,3 +128,37 @@ def test_a_server_is_told_before_its_worker_ends(new_cluster: Callable[..., Clus
 
     until("the server is told", lambda: any(map(is_told, Path("/proc").glob("[0-9]*/comm"))))
     assert process.wait(timeout=40) == 0
+
+
+def test_versions_and_their_answers_come_back_from_a_backup(
+    new_cluster: Callable[..., Cluster], tmp_path: Path
+) -> None:
+    need("age", shutil.which("age"), "install the package age")
+    key, place = tmp_path / "backup.key", tmp_path / "backups"
+    place.mkdir()
+    subprocess.run(["age-keygen", "-o", key], check=True, capture_output=True)
+    cluster = new_cluster(servers=1, config=f'backups = {{ key = "{key}", place = [{{ url = "{place}" }}] }}')
+    model, (server,) = Model(cluster, tmp_path), cluster.servers
+    model.write("serve(lambda photo: photo.content + os.environ['KEY'][:2].encode())", top='secrets = ["KEY"]')
+    label = model.push(REBOUND_SECRET_KEY="12345678")
+    before = model.submit([b"old"])
+    model.results(before)
+    stored = [path.name for path in (server.data / "files").rglob("*") if len(path.name) == 64]
+    assert len(stored) > 2
+    until("all files are copied", lambda: all(any(place.rglob(f"*{name}*")) for name in stored), seconds=100)
+    assert server.process
+    server.process.terminate()
+    server.process.wait()
+    cluster.workers[0].kill()
+    # The admin's login outlives the disk.
+    cluster.admin = ["--credentials", str(shutil.move(server.data / "tls/admin", tmp_path / "admin"))]
+    shutil.rmtree(server.data)
+    cluster.run("operator", "backup", "restore", place, "--config", server.config)
+    server.start()
+    cluster.leader()
+    cluster.add_worker()
+    after = model.submit([b"new"])
+    assert model.results(after)[0]["version"] == label[-8:]
+    for job, answer in [(before, b"old12"), (after, b"new12")]:
+        (file,) = model.ask("job", "download", job, "--to", tmp_path / "answers")
+        assert Path(file["path"]).read_bytes() == answer
