@@ -8,6 +8,7 @@ mod check;
 mod export;
 mod package;
 mod program;
+mod range;
 mod settings;
 
 use std::fs::{self, File};

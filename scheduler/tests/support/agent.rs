@@ -25,7 +25,7 @@ pub fn output(uri: &str) -> Bytes {
     {
         return vec![b'x'; length.parse().unwrap()].into();
     }
-    format!("{{\"seen\":\"{uri}\"}}").into()
+    format!(r#"{{"seen":"{uri}","words":[]}}"#).into()
 }
 
 pub struct Agent {

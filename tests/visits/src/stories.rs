@@ -30,7 +30,7 @@ fn story(setup: Setup, tell: impl AsyncFnOnce(&Cluster, &App)) {
 
 /// A photo that the rep must take again.
 fn blank() -> Bytes {
-    shop::picture("{}")
+    shop::picture(r#"{"objects":[]}"#)
 }
 
 impl App<'_> {

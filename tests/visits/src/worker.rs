@@ -56,7 +56,7 @@ async fn turn(machines: &Machines, session: &mut Option<(ClusterId, WorkerId)>) 
     );
     // Nothing is on photos that were not uploaded.
     let output = if uris.starts_with("s3:") {
-        r#"{"objects":[]}"#.into()
+        "{}".into()
     } else {
         recognise(&fetch(machines, &run, uris).await?)
     };

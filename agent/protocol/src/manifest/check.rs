@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use super::program::check_secrets;
+use super::range::in_range;
 use super::{
     DetectorSettings, Document, FileEntry, Kind, MANIFEST_FORMAT, MAX_FILES, MAX_NAME_BYTES, MAX_PHOTO_BYTES,
     MAX_PHOTO_TIMEOUT_MS, MAX_PIXELS, ManifestError, ReaderSettings, Settings,
@@ -37,7 +39,7 @@ pub(super) fn check(file: &Path, dir: &Path, document: &Document) -> Result<Sett
     }
     check_limits(file, document)?;
     check_files(file, &document.files)?;
-    super::program::check_secrets(file, &document.secrets)?;
+    check_secrets(file, &document.secrets)?;
     check_settings(file, document)
 }
 
@@ -185,22 +187,4 @@ fn check_settings(file: &Path, document: &Document) -> Result<Settings, Manifest
         }
         Kind::Noop => Ok(Settings::Noop),
     }
-}
-
-pub(super) fn in_range(
-    file: &Path,
-    field: &str,
-    value: u64,
-    least: u64,
-    max: u64,
-) -> Result<(), ManifestError> {
-    if (least..=max).contains(&value) {
-        return Ok(());
-    }
-    Err(ManifestError::new(
-        file,
-        field,
-        format!("{value} is out of range"),
-        format!("give {least} to {max}"),
-    ))
 }

@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use serde::Deserialize;
 
 use super::ManifestError;
-use super::check::in_range;
+use super::range::in_range;
 
 /// Maximum number of photos that one server takes at a time.
 pub const MAX_CONCURRENCY: u32 = 64;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::check::in_range;
+use super::range::in_range;
 use super::{Export, ManifestError};
 
 /// Largest side of a model's input, in pixels.
