@@ -82,11 +82,16 @@ def test_an_empty_mount_point_is_used_only_when_it_is_accepted(site):
     says(cluster, "backup_failures=0")
 
 
-def test_no_file_lands_on_the_mount_point_after_an_unmount(site):
+@pytest.mark.parametrize("was_being_written", [None, "head.json"])
+def test_no_file_lands_on_the_mount_point_after_an_unmount(site, was_being_written):
     cluster = site.start(1, site.backups(log_every_s=3600))
     site.tested()
     site.place.rename(site.folder / "unmounted")
     site.place.mkdir()
+    if was_being_written:
+        (path,) = site.folder.glob(f"unmounted/*/{was_being_written}")
+        (site.place / path.parent.name).mkdir(exist_ok=True)
+        shutil.copy(path, site.place / path.parent.name)
     upload(Visit(cluster.client("rep")), "01")
     says(cluster, "is empty, or is another one")
     assert not site.pieces("~uploads")

@@ -242,15 +242,16 @@ impl<'a> Copier<'a> {
         let said = found.as_ref().ok().and_then(|head| head.identity);
         let identity = promised.or(said).unwrap_or_else(|| server.host.wall_us());
         let is_marked = promised.is_some() && history.folder.has(&identity_path(identity)).await?;
-        if promised.is_some() && !is_marked && said != promised {
-            return Ok(None);
-        }
         let found = match found {
             Ok(head) if !history.has_full(head.full).await? => {
                 Err("the newest full backup is missing".to_owned())
             }
             found => found,
         };
+        // A head alone proves nothing: one that was being written at an unmount lands on the bare mount point.
+        if promised.is_some() && !is_marked && (said != promised || found.is_err()) {
+            return Ok(None);
+        }
         let sealer = Sealer::of(&place, settings, &server.config.backups, found.is_err()).await?;
         let scratch = server.config.data_dir.join(KEYS_FOLDER);
         let opener = match settings.kms_key {
