@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plays `default` and all policies of other systems with several deadlines, with the caps of `default` and without caps.
+"""Plays `default` and our models of other systems, each at its best, with several deadlines, with the caps of `default` and without caps.
 Writes what each costs and how soon photos are done to docs/reference/TABLES.md.
 
 Usage: deadlines.py REBOUND [SCENARIO.toml…]; where some are named, their tables are printed, and nothing is written.
@@ -16,15 +16,15 @@ SCENARIOS = ["trax-burst", "m4-2016-waves", "m4-2016-day"]
 # Scenarios that are played for fewer hours than their file says, to save time.
 HOURS = {"trax-burst": 4, "m4-2016-waves": 8, "m4-2016-day": 4}
 DEADLINES = ["2m", "3m", "5m", "15m", "30m"]
-OTHERS = ["uniform-progress", "keda", "karpenter", "spot-hedge", "tracking-spot", "tracking", "peak-hours", "peak"]
+OTHERS = ["uniform-progress", "keda", "karpenter", "batch", "spot-hedge", "tracking-spot", "tracking", "peak-hours", "peak"]
 POLICIES = ["default", *OTHERS]
 # After a policy's name, this sets caps that are too high to matter.
 NO_CAPS = ":caps.instances=10000:caps.vcpus=10000:caps.hour_usd=10000:caps.day_usd=100000"
 COLUMNS = [("cost_usd", ".2f"), ("late_percent", ".2f"), ("p50_age_s", ".1f")]
 INTRODUCTION = """
 Each cell has the cost in USD, the percentage of late photos and the median age in seconds. A policy is marked with * if it beats `default`:
-it is cheaper, has no more late photos, and no higher median age. *Either* means that caps changed no figure. `make deadlines` plays these
-tables anew.
+it is cheaper, has no more late photos, and no higher median age. Each model of another system has the best settings that a sweep
+found for that deadline. *Either* means that caps changed no figure. `make deadlines` plays these tables anew.
 """
 
 
@@ -42,10 +42,10 @@ def with_deadline(path, deadline, folder):
 def play(rebound, path):
     """The results of all policies with caps, and without."""
 
-    def results(names):
-        return compare(rebound, str(path), "--no-bounds", "--policies", ",".join(names))
+    def results(names, *options):
+        return compare(rebound, str(path), "--no-bounds", *options, "--policies", ",".join(names))
 
-    with_caps = results(POLICIES)
+    with_caps = results(POLICIES, "--tune")
     # Other policies notice a cap only when they reach it. `default` also chooses machines by the room that caps leave.
     again = [line["policy"] for line in with_caps if line["capped"] or line["policy"] == "default"]
     without = dict(zip(again, results([name + NO_CAPS for name in again])))

@@ -6,6 +6,7 @@ pub mod fault;
 pub mod file;
 mod folders;
 pub mod retry;
+pub(crate) mod signed;
 mod stored;
 mod upload;
 pub mod web;
@@ -68,6 +69,7 @@ pub struct Fetcher {
     files: Arc<Files>,
     space: Space,
     sources: Option<Arc<Sources>>,
+    uploads: Arc<upload::Uploads>,
 }
 
 impl Fetcher {
@@ -97,6 +99,7 @@ impl Fetcher {
             links: folder,
         };
         Ok(Fetcher {
+            uploads: Arc::default(),
             files: Arc::new(files),
             space,
             sources,
@@ -122,7 +125,9 @@ impl Fetcher {
     ) -> Result<Photo, Failure> {
         if uri.starts_with(UploadUri::PREFIX) {
             let asked = asked.unwrap_or_else(|| self.space.request());
-            return upload::download(&self.space, asked, remote, uri)
+            return self
+                .uploads
+                .download(&self.space, asked, remote, uri)
                 .await
                 .map(Photo::Loaded);
         }

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::stream::{once, unfold};
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
 use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1;
 use rebound_proto::v1::galleries_client::GalleriesClient;
@@ -32,7 +33,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit of one try to send or get a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time limit of one try to get an uploaded photo.
-const PHOTO_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const PHOTO_TIMEOUT: Duration = Duration::from_secs(60);
 /// Length of the parts in which a file is sent, in bytes.
 const PART_BYTES: u64 = 256 * 1024;
 /// Largest reply, in bytes: room for the list of a full gallery's pictures.
@@ -95,7 +96,8 @@ impl Remote {
                 digest: digest.to_owned(),
                 claim: self.request.claim.clone(),
             };
-            let (bytes, found) = save(client.get(request).await?.into_inner(), to, max_bytes).await?;
+            let (bytes, found) =
+                save(contents(client.get(request).await?.into_inner()), to, max_bytes).await?;
             if found != digest {
                 return Err(Status::data_loss(format!("file {digest} arrived damaged")));
             }
@@ -107,16 +109,25 @@ impl Remote {
     /// Like [`Self::get`], for an uploaded photo. The server verifies it.
     pub async fn photo(&self, uri: &str, to: &Path, max_bytes: u64) -> Result<u64, Status> {
         let get = |mut client: GalleriesClient<Channel>| async move {
-            let request = v1::WorkerPhotoRequest {
-                claim: self.request.claim.clone(),
-                uri: uri.to_owned(),
-                task: self.task,
-            };
-            Ok(save(client.photo(request).await?.into_inner(), to, max_bytes)
-                .await?
-                .0)
+            let parts = client.photo(self.photo_at(uri)).await?.into_inner();
+            Ok(save(contents(parts), to, max_bytes).await?.0)
         };
         self.call(PHOTO_TIMEOUT, get).await
+    }
+
+    /// Where that photo is in S3.
+    pub async fn photo_url(&self, uri: &str) -> Result<v1::PhotoUrlReply, Status> {
+        let ask =
+            |mut client: GalleriesClient<Channel>| async move { client.photo_url(self.photo_at(uri)).await };
+        Ok(self.call(ASK_TIMEOUT, ask).await?.into_inner())
+    }
+
+    fn photo_at(&self, uri: &str) -> v1::WorkerPhotoRequest {
+        v1::WorkerPhotoRequest {
+            claim: self.request.claim.clone(),
+            uri: uri.to_owned(),
+            task: self.task,
+        }
     }
 
     /// Downloads a file of a pushed version. The caller must verify it.
@@ -247,15 +258,20 @@ impl Remote {
     }
 }
 
+fn contents(parts: Streaming<v1::FilePart>) -> impl Stream<Item = Result<Bytes, Status>> {
+    parts.map_ok(|part| part.content)
+}
+
 /// Writes a download to a file. Returns its length and its digest.
-async fn save(
-    mut parts: Streaming<v1::FilePart>,
+pub(crate) async fn save(
+    parts: impl Stream<Item = Result<Bytes, Status>>,
     to: &Path,
     max_bytes: u64,
 ) -> Result<(u64, String), Status> {
+    let mut parts = std::pin::pin!(parts);
     let mut file = tokio::fs::File::create(to).await.map_err(disk)?;
     let (mut hash, mut bytes) = (Sha256::new(), 0);
-    while let Some(v1::FilePart { content }) = parts.message().await? {
+    while let Some(content) = parts.try_next().await? {
         bytes += content.len() as u64;
         if bytes > max_bytes {
             return Err(Status::out_of_range(format!(

@@ -16,11 +16,12 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use rebound_agent_protocol::layer::{self, MAX_VERSION_BYTES};
 use rebound_agent_protocol::manifest::{Layer, MANIFEST_FILE, Manifest, Target};
 use rebound_proto::v1;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 use tonic::Status;
 use tracing::{info, warn};
 
 use crate::data_dir::{self, OwnFolder};
+use crate::fetch::signed::SignedUrls;
 use crate::machine::Failure;
 use crate::recognise::sandbox::ROOT;
 use crate::remote::{Remote, disk};
@@ -58,7 +59,7 @@ struct Shared {
     layers: Mutex<BTreeMap<String, Weak<OwnFolder>>>,
     /// Versions are fetched one after the other, so that they share their layers and do not count on the same disk space.
     turn: tokio::sync::Mutex<()>,
-    s3: OnceCell<Option<reqwest::Client>>,
+    s3: SignedUrls,
 }
 
 impl Versions {
@@ -71,7 +72,7 @@ impl Versions {
             versions: Mutex::default(),
             layers: Mutex::default(),
             turn: Default::default(),
-            s3: OnceCell::new(),
+            s3: SignedUrls::default(),
         })))
     }
 

@@ -136,6 +136,48 @@ resource "aws_lb_listener" "web" {
   }
 }
 
+# The bytes of a resumable upload wait at the leader. A follower would pass them on, and pay for each GB between zones.
+# The load balancer pays nothing for that way. While no server passes this check, it sends them to all servers.
+resource "aws_lb_target_group" "leader" {
+  count       = local.balancers
+  name        = "leader-${substr(local.cluster, -24, -1)}"
+  vpc_id      = module.region[local.home].vpc
+  target_type = "ip"
+  protocol    = "HTTPS"
+  port        = local.ports.web
+
+  health_check {
+    protocol            = "HTTPS"
+    path                = "/healthz?leader=true"
+    interval            = 5
+    timeout             = 3
+    healthy_threshold   = 2
+    unhealthy_threshold = 2
+  }
+}
+
+resource "aws_lb_target_group_attachment" "leader" {
+  for_each         = aws_lb_target_group_attachment.web
+  target_group_arn = aws_lb_target_group.leader[0].arn
+  target_id        = each.value.target_id
+}
+
+resource "aws_lb_listener_rule" "uploads" {
+  count        = local.balancers
+  listener_arn = aws_lb_listener.web[0].arn
+
+  condition {
+    path_pattern {
+      values = ["/v1/uploads/*"]
+    }
+  }
+
+  action {
+    type             = "forward"
+    target_group_arn = aws_lb_target_group.leader[0].arn
+  }
+}
+
 resource "aws_route53_record" "web" {
   count   = local.balancers
   zone_id = data.aws_route53_zone.web[0].zone_id

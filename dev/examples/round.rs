@@ -92,6 +92,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             recogniser: RECOGNISER.to_owned(),
             resources: Resources::default(),
             due: vec![(Some(Time(NOW.0 + 900 * SECOND)), photos)],
+            is_upload: false,
+            slower: 0,
         });
         let round = |fleet: &Fleet| capacity(Index::default(), NOW, fleet);
         time(

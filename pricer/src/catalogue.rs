@@ -1,8 +1,10 @@
 //! Facts about instance types: vCPUs, memory, architecture, GPUs, and the sustained speed of burstable types.
 //!
-//! They come from three small tables in `data/`, based on EC2's public pages on instance types, and on the copy of
+//! They come from four small tables in `data/`, based on EC2's public pages on instance types, and on the copy of
 //! `DescribeInstanceTypes` in moto 5.2.7:
 //! - `families.csv`: one line for each family.
+//! - `processors.csv`: how fast a vCPU or GPU of each processor probably runs a neural network. These are our own
+//!   estimates, not measurements. They only say where a new cluster begins.
 //! - `types.csv`: types whose facts do not follow from family and size.
 //! - `baselines.csv`: burstable types, with their CPU performance without credits, in permille of each vCPU.
 //!
@@ -16,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::FileError;
 
 const FAMILIES: &str = include_str!("../data/families.csv");
+const PROCESSORS: &str = include_str!("../data/processors.csv");
 const TYPES: &str = include_str!("../data/types.csv");
 const BASELINES: &str = include_str!("../data/baselines.csv");
 /// Assumed speed, in permille of each vCPU, of a burstable type that has used up its CPU credits and is missing from
@@ -59,9 +62,10 @@ pub enum Kind {
     Cpu,
     /// Machines of the family run below full vCPU speed once their CPU credits are spent.
     Burstable,
-    /// The family has GPUs.
+    /// The family has GPUs of NVIDIA.
     Gpu,
-    /// The family has hardware that no recogniser uses: Inferentia, Trainium, FPGAs, video encoders.
+    /// The family has hardware that no recogniser uses: Inferentia, Trainium, FPGAs, video encoders, and AMD's
+    /// GPUs, since agents and models need NVIDIA's.
     Other,
 }
 
@@ -94,6 +98,17 @@ struct Family {
     arch: Arch,
     kind: Kind,
     mib_per_vcpu: u32,
+    processor: String,
+}
+
+/// What reads photos on the machines of a family: its GPU if it has one, or else its CPU.
+#[derive(Debug, Deserialize)]
+pub struct Processor {
+    /// Its name in `processors.csv`.
+    #[serde(rename = "processor")]
+    pub name: String,
+    /// The probable speed of one vCPU in percent of Ice Lake's, or of one GPU in percent of a T4.
+    pub speed_percent: u64,
 }
 
 #[derive(Deserialize)]
@@ -114,6 +129,7 @@ struct Baseline {
 #[derive(Debug)]
 pub struct Catalogue {
     families: BTreeMap<String, Family>,
+    processors: BTreeMap<String, Processor>,
     types: BTreeMap<String, Exact>,
     baselines: BTreeMap<String, u32>,
     /// The memory in MiB that agents have offered, by instance type.
@@ -145,6 +161,10 @@ impl Catalogue {
                 .into_iter()
                 .map(|row| (row.family.clone(), row))
                 .collect(),
+            processors: rows::<Processor>("processors.csv", PROCESSORS)?
+                .into_iter()
+                .map(|row| (row.name.clone(), row))
+                .collect(),
             types: rows::<Exact>("types.csv", TYPES)?
                 .into_iter()
                 .map(|row| (row.instance_type.clone(), row))
@@ -154,6 +174,15 @@ impl Catalogue {
                 .map(|row| (row.instance_type, row.baseline_permille))
                 .collect(),
         })
+    }
+
+    /// All families that have a GPU, or all that have none, each with its processor.
+    pub fn families(&self, with_gpu: bool) -> impl Iterator<Item = (&str, &Processor)> {
+        let wanted = self
+            .families
+            .values()
+            .filter(move |row| (row.kind == Kind::Gpu) == with_gpu);
+        wanted.filter_map(|row| Some((row.family.as_str(), self.processors.get(&row.processor)?)))
     }
 
     /// Facts about `instance_type`; `None` if the type or its family is unknown.

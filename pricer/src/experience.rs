@@ -27,7 +27,8 @@ pub struct Totals {
 /// Measurements and pool totals of a cluster, as input for [`crate::tracker::MarketTracker::ingest_experience`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Experience {
-    /// Recognisers that have work, with the resources that one of their slots needs.
+    /// Recognisers that have work, with the resources that one of their slots needs. A recogniser comes again for each
+    /// further set of resources; its usual photos come first.
     pub demand: Vec<(String, Resources)>,
     /// Measured speeds: recogniser, instance type, machine time for one photo in µs.
     pub speeds: Vec<(String, String, u64)>,

@@ -6,6 +6,7 @@
 //! | prices, CSV | columns `instance_type,zone,epoch_s,usd_per_hour` |
 //! | on-demand prices, CSV | columns `instance_type,region,usd_per_hour`, optional `operating_system`, `currency` |
 //! | spot advisor, CSV | columns `instance_type,region,interruption_band` |
+//! | spot advisor, as AWS publishes it | JSON with the key `spot_advisor` |
 //! | placement scores, CSV | columns `instance_type,zone,score_of_10` |
 //! | EC2 | JSON of `aws ec2 describe-spot-price-history`, one page or several concatenated |
 //! | SkyPilot's traces | JSON `{"metadata": {"gap_seconds": G}, "data": [machines up], "prices": […]}` |
@@ -17,6 +18,7 @@
 //!
 //! Start with [`parse`].
 
+mod advisor;
 mod bamboo;
 mod ec2;
 mod table;
@@ -35,12 +37,11 @@ use crate::health::ReportedPrice;
 use crate::limits::FILE_BYTES_MAX;
 use crate::on_demand::OnDemand;
 use crate::pool::ZoneNames;
-pub use table::savings;
 
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 const KNOWN: &str = "write one of these formats: CSV with a header (instance_type,zone,epoch_s,usd_per_hour; \
                      instance_type,region,usd_per_hour; instance_type,region,interruption_band), JSON of `aws ec2 \
-                     describe-spot-price-history`, SkyPilot spot traces or Bamboo's ms,add|remove,node; each may be gzipped";
+                     describe-spot-price-history` or of the Spot Instance Advisor, SkyPilot spot traces or Bamboo's ms,add|remove,node; each may be gzipped";
 
 /// The format of a recorded file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -50,7 +51,7 @@ pub enum Format {
     Prices,
     /// On-demand prices of types in regions, as CSV.
     OnDemand,
-    /// Interruption bands of the spot advisor, or EC2's placement scores, as CSV.
+    /// Interruption bands of the spot advisor, or EC2's placement scores.
     Advisor,
     /// Output of `aws ec2 describe-spot-price-history`.
     Ec2,
@@ -152,6 +153,19 @@ pub fn on_demand_list(file: &str, text: &str) -> Result<OnDemand, FileError> {
     table::on_demand(file, text, date_in(file))
 }
 
+/// Reads the spot advisor's savings, from CSV or from AWS's own file: a region, a type, and the percent that spot saves.
+///
+/// # Errors
+///
+/// The first error in the file.
+pub fn savings(file: &str, text: &str) -> Result<Vec<(String, String, u64)>, FileError> {
+    if advisor::is_one(text) {
+        advisor::savings(file, text)
+    } else {
+        table::savings(file, text)
+    }
+}
+
 /// Detects the format of a file with the content `text`.
 ///
 /// # Errors
@@ -161,6 +175,7 @@ pub fn detect(file: &str, text: &str) -> Result<Format, FileError> {
     match text.trim_start().chars().next() {
         None => Err(FileError::whole(file, "is empty", KNOWN)),
         Some('{') if traces::is_one(text) => Ok(Format::SpotTrace),
+        Some('{') if advisor::is_one(text) => Ok(Format::Advisor),
         Some('{') => Ok(Format::Ec2),
         Some(_) if bamboo::find(file, text).is_some() => Ok(Format::Bamboo),
         Some(_) => table::detect(file, text)
@@ -185,6 +200,7 @@ pub fn parse(
         Format::Prices => Parsed::Prices(table::prices(file, text, names)?),
         Format::Ec2 => Parsed::Prices(ec2::prices(file, text, names)?),
         Format::OnDemand => Parsed::OnDemand(table::on_demand(file, text, as_of.or_else(|| date_in(file)))?),
+        Format::Advisor if advisor::is_one(text) => Parsed::Advisor(advisor::advice(file, text)?),
         Format::Advisor => Parsed::Advisor(table::advisor(file, text)?),
         Format::SpotTrace => Parsed::Capacity(traces::capacity(file, text)?),
         Format::Bamboo => Parsed::Capacity(bamboo::capacity(file, text)?),

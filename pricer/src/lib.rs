@@ -14,6 +14,7 @@
 //! - [`feed`]: parsers for recorded files; [`generate`]: synthetic price series; [`stats`]: figures to compare the two.
 
 pub mod advisor;
+pub mod bill;
 pub mod book;
 pub mod catalogue;
 pub mod decay;
@@ -27,6 +28,7 @@ pub mod limits;
 pub mod money;
 pub mod on_demand;
 pub mod pool;
+pub mod priors;
 pub mod rank;
 pub mod risk;
 pub mod series;

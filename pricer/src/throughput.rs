@@ -10,11 +10,10 @@ use crate::catalogue::{Catalogue, InstanceSpec, Kind};
 use crate::error::FileError;
 use crate::limits::{PRIOR_VCPU_US_PER_PHOTO, PROBE_MAX};
 use crate::money::ratio;
+use crate::priors::Estimates;
+use crate::tracker::SLOT_MIB;
 
 const HOUR_US: u64 = 3_600_000_000;
-/// A family that was never measured is assumed to need this share of the others' mean time. So a cluster tries those
-/// that cost up to a quarter more. With 100 it would stay with the first family for ever.
-const UNTRIED_PERCENT: u64 = 80;
 
 /// Optional column of a table of speeds: the vCPUs of the machine that was measured.
 const VCPUS: &str = "vcpus";
@@ -46,6 +45,19 @@ impl Need {
             },
             vcpu_us_per_photo: PRIOR_VCPU_US_PER_PHOTO,
         }
+    }
+
+    /// A recogniser whose photos need these resources. What they leave at 0 has the usual value.
+    pub fn of(recogniser: &str, photo: &Resources) -> Self {
+        let mut need = Need::new(recogniser, SLOT_MIB);
+        if photo.milli_cpu > 0 || photo.gpus > 0 {
+            need.slot.milli_cpu = photo.milli_cpu.max(1);
+            need.slot.gpus = photo.gpus;
+        }
+        if photo.memory_mib > 0 {
+            need.slot.memory_mib = photo.memory_mib;
+        }
+        need
     }
 
     /// Number of the recogniser's slots that fit on a machine.
@@ -89,8 +101,8 @@ pub struct Throughputs {
     /// For each recogniser, the estimated µs that one vCPU needs for a photo. It comes from the row `other` in the
     /// table of speeds, and applies to instance types that were not measured.
     others: BTreeMap<String, u64>,
-    /// The µs that one vCPU or GPU needs for a photo, by family. Only [`Throughputs::extrapolated`] fills it.
-    families: BTreeMap<String, u64>,
+    /// Only [`Throughputs::extrapolated`] fills it.
+    pub(crate) families: Estimates,
 }
 
 impl Throughputs {
@@ -170,27 +182,44 @@ impl Throughputs {
         Ok(())
     }
 
-    /// The speeds of one recogniser, with what they say about the types that were never measured.
+    /// The speeds for the photos of `need`, with an estimate for each family that was never measured. The recorded speeds
+    /// are those of the recogniser's `usual` photos, which may fill other numbers of slots.
     ///
     /// All sizes of a family have the same processor, so they count as measured, and as fast as the fastest: one unlucky
-    /// measurement must not bar a family. The assumption for other families follows the measured ones: with a fixed one
-    /// that is too good, a cluster would try each of EC2's hundreds of types.
-    pub fn extrapolated(&self, need: &Need, catalogue: &Catalogue) -> Throughputs {
-        let mut all = self.clone();
-        for ((_, kind), us) in self
-            .measured
-            .iter()
-            .filter(|((name, _), _)| *name == need.recogniser)
-        {
-            // A burstable machine's speed depends on its credits.
-            let spec = catalogue
+    /// measurement must not bar a family.
+    pub fn extrapolated(&self, need: &Need, usual: &Need, catalogue: &Catalogue) -> Throughputs {
+        let (mut all, with_gpu) = (Throughputs::default(), need.slot.gpus > 0);
+        let recorded = if (usual.slot.gpus > 0) == with_gpu {
+            usual
+        } else {
+            need
+        };
+        let mut families: BTreeMap<&str, u64> = BTreeMap::new();
+        for (key @ (name, kind), us) in &self.measured {
+            let fits = |spec: &InstanceSpec| (spec.kind == Kind::Gpu) == with_gpu && recorded.slots(spec) > 0;
+            let Some(spec) = catalogue
                 .spec(kind)
-                .filter(|spec| spec.kind != Kind::Burstable && need.slots(spec) > 0);
-            let Some(spec) = spec else { continue };
-            let least = all.families.entry(family(kind).to_owned()).or_insert(u64::MAX);
-            *least = us.saturating_mul(need.parallel(&spec)).min(*least);
+                .filter(|spec| *name == need.recogniser && fits(spec))
+            else {
+                continue;
+            };
+            let in_slot = us.saturating_mul(recorded.parallel(&spec));
+            all.measured
+                .insert(key.clone(), in_slot.div_ceil(need.parallel(&spec)));
+            // A burstable machine's speed depends on its credits.
+            if spec.kind != Kind::Burstable {
+                let least = families.entry(family(kind)).or_insert(u64::MAX);
+                *least = in_slot.min(*least);
+            }
         }
+        all.families = Estimates::new(catalogue, with_gpu, &families, self.assumed(need));
         all
+    }
+
+    /// The µs of a photo on one vCPU or GPU where nothing was measured.
+    fn assumed(&self, need: &Need) -> u64 {
+        let on_vcpus = self.others.get(&need.recogniser).filter(|_| need.slot.gpus == 0);
+        on_vcpus.copied().unwrap_or(need.vcpu_us_per_photo)
     }
 
     /// The speed that a machine can sustain; for a burstable type, the speed at its CPU baseline. `None` if the machine
@@ -202,23 +231,15 @@ impl Throughputs {
         }
         let key = (need.recogniser.clone(), instance_type.to_owned());
         let parallel = need.parallel(spec);
-        let of_family = || Some(self.families.get(family(instance_type))?.div_ceil(parallel));
-        let measured = self.measured.get(&key).copied().or_else(of_family);
-        let full = measured.unwrap_or_else(|| {
-            let sum = self.families.values().copied().fold(0, u64::saturating_add);
-            let mean = sum
-                .checked_div(self.families.len() as u64)
-                .map(|mean| ratio(mean, UNTRIED_PERCENT, 100));
-            let on_vcpus = self.others.get(&need.recogniser).filter(|_| need.slot.gpus == 0);
-            mean.or(on_vcpus.copied())
-                .unwrap_or(need.vcpu_us_per_photo)
-                .div_ceil(parallel)
-        });
+        let measured = self.measured.get(&key).copied();
+        let estimate = self.families.0.get(family(instance_type));
+        let in_slot = || estimate.map_or_else(|| self.assumed(need), |estimate| estimate.us);
+        let full = measured.unwrap_or_else(|| in_slot().div_ceil(parallel));
         let us_per_photo = ratio(full.max(1), 1_000, u64::from(spec.baseline_permille.max(1)));
         Some(Speed {
             us_per_photo: us_per_photo.max(1),
             slots,
-            measured: measured.is_some(),
+            measured: measured.is_some() || estimate.is_some_and(|estimate| estimate.at_best.is_none()),
         })
     }
 
@@ -304,15 +325,12 @@ mod tests {
         let table = "c5.large,r,900\nc5.xlarge,r,1200\nm6i.large,r,1800\nt3.large,r,9\nr5.large,another,9\n";
         let need = Need::new("r", 1_024);
         let all = Throughputs::parse("speeds.csv", table).unwrap();
-        let all = all.extrapolated(&need, &Catalogue::built_in().unwrap());
-        let of = |kind| speed(&all, &need, kind).map(|speed| (speed.us_per_photo, speed.cap()));
-        assert_eq!(of("c5.xlarge"), Some((3_000_000, None)));
-        assert_eq!(of("c5.2xlarge"), Some((1_000_000, None)), "8 s on each vCPU");
-        assert_eq!(
-            of("r5.large"),
-            Some((2_400_000, Some(1))),
-            "80 % of the mean of 8 and 4 s"
-        );
+        let all = all.extrapolated(&need, &need, &Catalogue::built_in().unwrap());
+        let of = |kind| speed(&all, &need, kind).map(|speed| speed.us_per_photo);
+        assert_eq!(of("c5.xlarge"), Some(3_000_000));
+        assert_eq!(of("c5.2xlarge"), Some(1_000_000), "8 s on each vCPU");
+        assert_eq!(of("c6i.large"), of("m6i.large"), "they have the same processor");
+        assert!(of("c7a.large") < of("m6i.large") && of("m6i.large") < of("m5a.large"));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rebound_core::plan::{Basis, MarketView, PRICES_KNOWN, Quote, Speed};
+use rebound_core::plan::{Basis, Family, Home, Learning, MarketView, PRICES_KNOWN, Quote, Speed};
 use rebound_core::policy::{Terms, cost};
 use rebound_core::types::{LaunchId, Market as Kind, MicroUsd, Pool, Resources, SECOND, Time};
 
@@ -16,12 +16,14 @@ use crate::error::FileError;
 use crate::experience::{Experience, Totals};
 use crate::health::{self, Feed, Health, IngestOutcome, ReportedPrice};
 use crate::limits::POOLS_MAX;
+use crate::money::ratio;
 use crate::on_demand::OnDemand;
 use crate::pool::{is_selected, on_demand};
+use crate::priors::Estimates;
 use crate::rank::{Photos, RankInputs, Row, rank};
 use crate::risk::Risks;
 use crate::series::Point;
-use crate::throughput::{Need, Throughputs};
+use crate::throughput::{Need, Throughputs, family};
 use crate::transfer::{Nat, Transfers};
 use crate::zones::Zones;
 
@@ -60,6 +62,8 @@ pub struct MarketSetup {
     pub zones: Zones,
     /// The regions whose machines get no public address.
     pub private_regions: Vec<String>,
+    /// Where the servers and their files are.
+    pub home: Home,
 }
 
 /// Builds the market view that the buying policy reads; see the module.
@@ -72,7 +76,10 @@ pub struct MarketTracker {
     template: u32,
     terms: Terms,
     transfers: Transfers,
+    /// What the usual photos of each recogniser need.
     needs: BTreeMap<String, Need>,
+    /// Photos that need other resources than the usual ones of their recogniser.
+    other_needs: Vec<(String, Resources)>,
     risks: Risks,
     /// Each pool's totals of launches, interruptions and machine time, as last added to `risks`. They keep an event
     /// from being counted twice.
@@ -99,6 +106,7 @@ impl MarketTracker {
             terms: Terms::default(),
             transfers: Transfers::built_in()?,
             needs: BTreeMap::new(),
+            other_needs: Vec::new(),
             risks: Risks::default(),
             counted: BTreeMap::new(),
             partial_launches: BTreeSet::new(),
@@ -121,23 +129,22 @@ impl MarketTracker {
         if self.needs.len() >= RECOGNISERS_MAX && !self.needs.contains_key(recogniser) {
             self.needs.clear();
         }
-        let mut need = Need::new(recogniser, SLOT_MIB);
-        if slot.milli_cpu > 0 || slot.gpus > 0 {
-            need.slot.milli_cpu = slot.milli_cpu.max(1);
-            need.slot.gpus = slot.gpus;
-        }
-        if slot.memory_mib > 0 {
-            need.slot.memory_mib = slot.memory_mib;
-        }
-        self.needs.insert(recogniser.to_owned(), need);
+        self.needs
+            .insert(recogniser.to_owned(), Need::of(recogniser, slot));
     }
 
     /// Takes in what a cluster has observed: the recognisers that have work, measured speeds, and each pool's launches
     /// and interruptions. These speeds override those from files. A launch or interruption is counted only the first
     /// time that it is seen, as if it happened at `now`.
     pub fn ingest_experience(&mut self, experience: &Experience, now: Time) {
+        self.other_needs.clear();
+        let mut seen = BTreeSet::new();
         for (name, slot) in &experience.demand {
-            self.register_demand(name, slot);
+            if seen.insert(name) {
+                self.register_demand(name, slot);
+            } else if self.needs.get(name) != Some(&Need::of(name, slot)) {
+                self.other_needs.push((name.clone(), *slot));
+            }
         }
         for (name, kind, us) in &experience.speeds {
             // Ignore the error: only a speed of 0 µs is invalid, and a cluster never stores that speed.
@@ -236,12 +243,21 @@ impl MarketTracker {
         let mut market = MarketView {
             heard: self.trusted_until(now),
             private_regions: self.setup.private_regions.clone(),
+            home: self.setup.home.clone(),
             ..MarketView::default()
         };
-        for need in self.needs.values() {
+        let usual = self.needs.values().map(|need| (need.clone(), None));
+        let others = self
+            .other_needs
+            .iter()
+            .map(|(name, slot)| (Need::of(name, slot), Some(*slot)));
+        for (need, other) in usual.chain(others) {
+            let (need, name) = (&need, need.recogniser.clone());
+            let usual = self.needs.get(&name).unwrap_or(need);
+            let throughputs = self.setup.throughputs.extrapolated(need, usual, &self.catalogue);
             let inputs = RankInputs {
                 catalogue: &self.catalogue,
-                throughputs: &self.setup.throughputs.extrapolated(need, &self.catalogue),
+                throughputs: &throughputs,
                 advice: &self.setup.advice,
                 risks: &self.risks,
                 transfers: &self.transfers,
@@ -257,7 +273,19 @@ impl MarketTracker {
                 let is_private = self.setup.private_regions.contains(&row.pool.region);
                 (row.pool.clone(), speed(row, self.terms.of_machine(is_private)))
             });
-            market.speeds.insert(need.recogniser.clone(), speeds.collect());
+            let speeds = speeds.collect();
+            if let Some(resources) = other {
+                market
+                    .other_speeds
+                    .entry(name)
+                    .or_default()
+                    .insert(resources, speeds);
+            } else {
+                market
+                    .learning
+                    .insert(name.clone(), learning(&speeds, &throughputs.families));
+                market.speeds.insert(name, speeds);
+            }
         }
         market.transfer_costs = self.transfer_costs(&market);
         market
@@ -360,6 +388,27 @@ pub fn recent_prices(points: &[Point], now: Time) -> Vec<(Time, MicroUsd)> {
         .collect()
 }
 
+/// Finds the families that were never measured, and in which photos may cost less than in the best pool so far.
+fn learning(speeds: &BTreeMap<Pool, Speed>, estimates: &Estimates) -> Learning {
+    let least = speeds.values().map(Speed::total).min().unwrap_or_default();
+    let mut hopes = Vec::from_iter(speeds.iter().filter_map(|(pool, speed)| {
+        let (name, estimate) = estimates.0.get_key_value(family(&pool.instance_type))?;
+        let at_best = ratio(speed.total().0, estimate.at_best?, estimate.us.max(1));
+        (at_best < least.0).then_some((at_best, name, &estimate.processor))
+    }));
+    hopes.sort_unstable();
+    let mut seen = BTreeSet::new();
+    hopes.retain(|(_, name, _)| seen.insert(*name));
+    let family = |(_, name, processor): (u64, &String, &String)| Family {
+        name: name.clone(),
+        processor: processor.clone(),
+    };
+    Learning {
+        is_guess: estimates.are_guesses(),
+        promising: hopes.into_iter().map(family).collect(),
+    }
+}
+
 fn speed(row: &Row, terms: Terms) -> Speed {
     // Volume and address cost the same for all sizes, and add up to a third to the price of a small spot machine.
     let extras = cost(
@@ -372,7 +421,7 @@ fn speed(row: &Row, terms: Terms) -> Speed {
         machine: MicroUsd(row.machine_k.0.saturating_add(extras)),
         transfer: MicroUsd(row.transfer_k.0.saturating_add(row.nat_k.0)),
         risk: row.risk_k,
-        max_machines: row.cap,
+        max_machines: None,
     }
 }
 

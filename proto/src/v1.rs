@@ -6013,6 +6013,19 @@ pub struct Policy {
     /// Patterns of old or small instance types that may be bought too, such as `m4.*`.
     #[prost(string, repeated, tag = "31")]
     pub allow_types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time from a visit's last photo to its last result that 95 of 100 visits should not exceed; 30 s if not set. This
+    /// and the next three fields need cluster version 16.
+    #[prost(uint64, optional, tag = "32")]
+    pub visit_wait_us: ::core::option::Option<u64>,
+    /// The share of a day's money that may go to machines which try other families, in thousandths; 50 if not set.
+    #[prost(uint32, optional, tag = "33")]
+    pub try_permille: ::core::option::Option<u32>,
+    /// The MB that a new worker downloads, without pushed versions; 60 if not set.
+    #[prost(uint32, optional, tag = "34")]
+    pub download_mb: ::core::option::Option<u32>,
+    /// True if uploads may be read outside the region of the file store.
+    #[prost(bool, tag = "35")]
+    pub uploads_may_leave: bool,
 }
 /// What machines cost in addition to their own price, and when spot machines are free.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6647,6 +6660,31 @@ pub struct CostsReply {
     /// The cluster's id, as in the tags of its machines.
     #[prost(string, tag = "7")]
     pub cluster: ::prost::alloc::string::String,
+    /// The whole bill from `bill_from_us` until now. Empty for a caller who sees only her own environment.
+    #[prost(message, repeated, tag = "8")]
+    pub bill: ::prost::alloc::vec::Vec<BillItem>,
+    #[prost(uint64, tag = "9")]
+    pub bill_from_us: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BillItem {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// It costs `quantity` times `unit_usd`.
+    #[prost(double, tag = "2")]
+    pub quantity: f64,
+    #[prost(string, tag = "3")]
+    pub unit: ::prost::alloc::string::String,
+    #[prost(double, tag = "4")]
+    pub unit_usd: f64,
+    /// Who published the price, and on which day.
+    #[prost(string, tag = "5")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub date: ::prost::alloc::string::String,
+    /// True: the cluster counts this item exactly, and the policy's caps limit it. False: it is an estimate.
+    #[prost(bool, tag = "7")]
+    pub capped: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CostHour {
@@ -13905,6 +13943,21 @@ pub struct VersionSecretsReply {
         ::prost::alloc::string::String,
     >,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PhotoUrlReply {
+    /// A signed address in S3, good for this photo and for five minutes; empty: the file store is not in S3.
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// The request must have these headers.
+    #[prost(map = "string, string", tag = "2")]
+    pub headers: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The SHA-256 that the download must have, in hex.
+    #[prost(string, tag = "3")]
+    pub digest: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkerPhotoRequest {
     #[prost(message, optional, tag = "1")]
@@ -14805,6 +14858,28 @@ pub mod galleries_client {
                 .insert(GrpcMethod::new("rebound.v1.Galleries", "Photo"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Where the worker can download such a photo without a server.
+        pub async fn photo_url(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WorkerPhotoRequest>,
+        ) -> std::result::Result<tonic::Response<super::PhotoUrlReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Galleries/PhotoUrl",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Galleries", "PhotoUrl"));
+            self.inner.unary(req, path, codec).await
+        }
         /// A file of a pushed version. The claim's worker must hold photos of that version.
         pub async fn version_file(
             &mut self,
@@ -14927,6 +15002,11 @@ pub mod galleries_server {
             &self,
             request: tonic::Request<super::WorkerPhotoRequest>,
         ) -> std::result::Result<tonic::Response<Self::PhotoStream>, tonic::Status>;
+        /// Where the worker can download such a photo without a server.
+        async fn photo_url(
+            &self,
+            request: tonic::Request<super::WorkerPhotoRequest>,
+        ) -> std::result::Result<tonic::Response<super::PhotoUrlReply>, tonic::Status>;
         /// Server streaming response type for the VersionFile method.
         type VersionFileStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::FilePart, tonic::Status>,
@@ -15213,6 +15293,51 @@ pub mod galleries_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Galleries/PhotoUrl" => {
+                    #[allow(non_camel_case_types)]
+                    struct PhotoUrlSvc<T: Galleries>(pub Arc<T>);
+                    impl<
+                        T: Galleries,
+                    > tonic::server::UnaryService<super::WorkerPhotoRequest>
+                    for PhotoUrlSvc<T> {
+                        type Response = super::PhotoUrlReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WorkerPhotoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Galleries>::photo_url(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PhotoUrlSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -495,35 +495,42 @@ impl Node {
         (self.learnt_at, self.open_visits) = (now, open_visits);
         self.wanted_of = state.jobs.unended_specs().collect();
         let mut wants: Vec<(String, Resources)> = Vec::new();
-        // The market lists the pools for a recogniser's first spec. A huge photo must not take them from the others.
+        // A recogniser's first entry is its usual photo, and a huge photo must not become that.
         let mut specs = Vec::from_iter(self.wanted_of.iter().filter_map(|spec| state.specs.get(*spec)));
-        specs.sort_by_key(|spec| (spec.resources.memory_mib, spec.resources.milli_cpu));
-        let visits = state.active_visits(state.now()).into_iter();
-        let expected = visits.map(|(env, name)| {
+        specs.sort_by_key(|spec| {
             (
-                name,
-                state
-                    .recognisers
-                    .usual_resources(name, state.environment_name(env)),
+                spec.resources.gpus,
+                spec.resources.memory_mib,
+                spec.resources.milli_cpu,
             )
         });
-        let before = self.experience.borrow().demand.clone();
-        let expected = expected.chain(standing::recognisers(state).into_iter().map(|name| {
-            let known = before.iter().find(|(known, _)| known == name);
-            (
-                name,
-                known.map_or_else(|| state.recognisers.usual_resources(name, ""), |(_, slot)| *slot),
-            )
-        }));
-        for (name, resources) in specs
-            .iter()
-            .map(|spec| (spec.name(), spec.resources))
-            .chain(expected)
-        {
-            if !wants.iter().any(|(known, _)| known == name) && wants.len() < RECOGNISERS_MAX {
-                wants.push((name.to_owned(), resources));
+        let usual = |name, environment| state.recognisers.usual_resources(name, environment);
+        let visits = state.active_visits(state.now()).into_keys();
+        let expected = visits.map(|(env, name)| (name, usual(name, state.environment_name(env))));
+        let waiting = specs.iter().map(|spec| (spec.name(), spec.resources));
+        for (name, resources) in expected.chain(waiting) {
+            let want = (name.to_owned(), resources);
+            if !wants.contains(&want) {
+                wants.push(want);
             }
         }
+        let before = self.experience.borrow().demand.clone();
+        for name in standing::recognisers(state) {
+            if !wants.iter().any(|(known, _)| known == name) {
+                let known = before.iter().find(|(known, _)| known == name);
+                wants.push(
+                    known
+                        .cloned()
+                        .unwrap_or_else(|| (name.to_owned(), usual(name, ""))),
+                );
+            }
+        }
+        // Each entry costs a ranking of all pools. Every recogniser gets one before any gets a second.
+        let mut seen = std::collections::BTreeSet::new();
+        let (mut wants, others): (Vec<_>, Vec<_>) =
+            wants.into_iter().partition(|(name, _)| seen.insert(name.clone()));
+        wants.extend(others);
+        wants.truncate(RECOGNISERS_MAX);
         let experience = Experience::of(state, wants);
         self.experience.send_if_modified(|before| {
             let changed = *before != experience;

@@ -40,6 +40,7 @@ use crate::tasks::{alarms, backups, cloudwatch, notices, roll};
 use crate::telemetry;
 
 mod account;
+mod billed;
 mod boot;
 mod buying;
 mod duties;
@@ -143,6 +144,7 @@ impl Server {
         let monitor = alarms::Monitor::start(config.clone(), roster.clone(), holders.folder.clone(), &handle);
         let (own_copies, files) = (holders.own.clone(), Files::new(holders));
         let host = ThisServer {
+            billed: billed::setup(&config),
             monitor,
             config: config.clone(),
             roster: roster.clone(),

@@ -1,10 +1,11 @@
 //! Baselines: the ways in which people buy machines today, such as Auto Scaling groups. They are simulated on the same
 //! market as our buying policy, for comparison. Some are variants of our own policy. The others follow a description
-//! (their `source`); where it is ambiguous, we chose one interpretation.
+//! (their `source`); where it is ambiguous, we chose one interpretation. They are models of those systems: none of
+//! their code runs.
 //!
 //! All baselines see the fleet as our policy does, without delay, but some look at it only at intervals, as their
-//! source does. The baselines for a known peak also know all photos in advance. Machines that a baseline releases
-//! finish their current photos first, as with our policy.
+//! source does. They know the speed of every type from the start. The baselines for a known peak also know all photos in
+//! advance. Machines that a baseline releases finish their current photos first, as with our policy.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,9 @@ use rebound_core::plan::Scale;
 use rebound_core::policy::{BuyingPolicy, LaunchBrakes};
 use rebound_core::types::{Index, Time};
 
-use crate::play::Scenario;
+use crate::play::{MarketError, Scenario};
 
+mod batch;
 mod ours;
 mod peak;
 mod pods;
@@ -24,7 +26,7 @@ mod spot_hedge;
 mod tracking;
 
 pub use ours::floor;
-use round::ScalingRound;
+use round::{ScalingRound, Target};
 
 /// A baseline's strategy: decides which machines to buy and which to release. It may remember things from one decision
 /// to the next.
@@ -44,6 +46,8 @@ pub struct Setting {
     pub usual: f64,
     /// Smallest and largest value that the parameter may have.
     pub bounds: (f64, f64),
+    /// The values that a search for the best settings tries; empty: only `usual`.
+    pub tried: &'static [f64],
 }
 
 /// A kind of baseline, as its source describes it.
@@ -64,16 +68,18 @@ pub struct BaselineKind {
 }
 
 /// All kinds of baselines.
-pub const KNOWN: [&BaselineKind; 10] = [
+pub const KNOWN: [&BaselineKind; 12] = [
     &peak::ALWAYS,
     &peak::HOURS,
     &tracking::ON_DEMAND,
     &tracking::SPOT,
     &pods::KEDA,
     &pods::KARPENTER,
+    &batch::BATCH,
     &spot_hedge::SPOT_HEDGE,
     &progress::UNIFORM,
     &ours::NO_BOOT,
+    &ours::WITHOUT,
     &ours::FLOOR,
 ];
 
@@ -150,17 +156,58 @@ impl Baseline {
         own
     }
 
+    /// True for a model of another system, false for a variant of our policy.
+    pub fn is_foreign(&self) -> bool {
+        self.kind.ours.is_none()
+    }
+
     /// Creates the baseline's buyer for a scenario.
-    pub fn buyer(&self, scenario: &Scenario) -> Buying {
-        Buying {
+    ///
+    /// # Errors
+    ///
+    /// If the scenario needs more than one group of machines.
+    pub fn buyer(&self, scenario: &Scenario) -> Result<Buying, MarketError> {
+        let wants_gpu = |at: usize| scenario.works[at].resources.gpus > 0;
+        if self.is_foreign() && (0..scenario.works.len()).any(|at| wants_gpu(at) != wants_gpu(0)) {
+            return Err(MarketError(format!(
+                "our model of {} has one group of machines: play photos with and without GPUs apart",
+                self.kind.name
+            )));
+        }
+        let works = scenario.works.iter().enumerate().map(|(at, work)| Target {
+            recogniser: work.recogniser.clone(),
+            region: work.region.clone(),
+            deadline: scenario.deadline_of(at),
+        });
+        Ok(Buying {
             buyer: (self.kind.make)(&self.settings, scenario),
+            targets: works.collect(),
             until: scenario.until,
             capped: false,
-        }
+        })
     }
 }
 
 impl BaselineKind {
+    /// The names of all combinations of settings that a search for the best ones tries. `given` is a name such as
+    /// `keda:poll=10`, whose settings stay.
+    pub fn sweep(&self, given: &str) -> Vec<String> {
+        let is_open =
+            |setting: &&Setting| !setting.tried.is_empty() && !given.contains(&format!(":{}=", setting.name));
+        let open = self.settings.iter().filter(is_open);
+        open.fold(vec![given.to_owned()], |names, setting| {
+            let with = |name: &String| {
+                Vec::from_iter(
+                    setting
+                        .tried
+                        .iter()
+                        .map(|value| format!("{name}:{}={value}", setting.name)),
+                )
+            };
+            names.iter().flat_map(with).collect()
+        })
+    }
+
     fn set<'a>(&'static self, texts: impl Iterator<Item = &'a str>) -> Result<Baseline, String> {
         let usual = self.settings.iter().map(|one| (one.name, one.usual));
         let mut all: BTreeMap<&'static str, f64> = usual.collect();
@@ -193,6 +240,7 @@ impl BaselineKind {
 /// A baseline that makes its decisions in one simulation.
 pub struct Buying {
     buyer: Box<dyn Buyer>,
+    targets: Vec<Target>,
     until: Time,
     /// True once a cap has made a purchase smaller or prevented it.
     pub capped: bool,
@@ -202,7 +250,7 @@ impl Buying {
     /// What the baseline buys and releases, given the state of the fleet. This replaces the decision of our own policy,
     /// which [`capacity`](rebound_core::plan::capacity) computes.
     pub fn scale(&mut self, at: Index, now: Time, fleet: &Fleet) -> Scale {
-        let mut round = ScalingRound::new(at, now, fleet);
+        let mut round = ScalingRound::new(at, now, fleet, &self.targets);
         // The simulation ends only when all machines are gone. So release all of them after the last photo, whatever
         // the baseline would keep.
         if now >= self.until && round.backlog() == 0 {

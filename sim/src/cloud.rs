@@ -28,6 +28,9 @@ pub struct Behaviour {
     pub capacity: u32,
     /// The value of each of the account's quotas, in vCPUs: one for each region, market and class of types.
     pub quota: u32,
+    /// True: a launch gets its first pool, and the next when that runs out. False: it gets an even mix, which
+    /// EC2 may give too.
+    pub fills_in_order: bool,
 }
 
 /// Rate limits of the account's calls: burst size, and calls per second after that. These are EC2's defaults:
@@ -331,24 +334,37 @@ impl SimCloud {
         };
         let (mut started, mut lacked) = (Vec::new(), Vec::new());
         let elsewhere = manner == LaunchResponse::Elsewhere && wanted.choices.len() > 1;
-        for (at, choice) in wanted.choices.iter().cycle().take(count as usize).enumerate() {
+        let in_order = self.behaviour.fills_in_order;
+        let firsts = wanted.choices.iter().take(if in_order { 1 } else { usize::MAX });
+        for (at, choice) in firsts.cycle().take(count as usize).enumerate() {
             let mut one = if elsewhere && at == 0 {
                 Err(ClosureReason::Capacity)
             } else {
                 self.start(now, launch, wanted, choice)
             };
             if let Err(lack) = one {
-                let why = (choice.zone_id.clone(), choice.instance_type.clone(), lack);
-                if !lacked.contains(&why) {
-                    lacked.push(why);
-                }
-                // Try the launch's other pools if the zone has no free address, or if the fault
+                let mut note = |choice: &Choice, lack| {
+                    let why = (choice.zone_id.clone(), choice.instance_type.clone(), lack);
+                    if !lacked.contains(&why) {
+                        lacked.push(why);
+                    }
+                };
+                note(choice, lack);
+                // Try the launch's other pools also if the zone has no free address, or if the fault
                 // `LaunchResponse::Elsewhere` is injected.
-                if elsewhere || lack == ClosureReason::Addresses {
+                if in_order || elsewhere || lack == ClosureReason::Addresses {
                     let mut others = wanted.choices.iter().filter(|other| *other != choice);
-                    one = others
-                        .find_map(|other| self.start(now, launch, wanted, other).ok())
-                        .ok_or(lack);
+                    let start = |other| {
+                        let started = self.start(now, launch, wanted, other);
+                        started
+                            .inspect_err(|lack| {
+                                if in_order {
+                                    note(other, *lack)
+                                }
+                            })
+                            .ok()
+                    };
+                    one = others.find_map(start).ok_or(lack);
                 }
             }
             started.extend(one);
@@ -377,11 +393,10 @@ impl SimCloud {
         if self.full.get(&choice.zone_id).is_some_and(|until| now < *until) {
             return Err(ClosureReason::Addresses);
         }
-        let live = || self.instances.values().filter(|one| one.is_on());
         if self.exceeds_quota(&pool, choice.vcpus) {
             return Err(ClosureReason::Quota);
         }
-        let there = live().filter(|one| one.pool == pool).count() as u32;
+        let there = self.on().filter(|(_, one)| one.pool == pool).count() as u32;
         let room = self
             .capacities
             .get(&pool)

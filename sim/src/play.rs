@@ -20,7 +20,9 @@ mod remarks;
 mod requests;
 mod run;
 pub mod split;
+mod transfer;
 pub mod week;
+mod work;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -28,23 +30,26 @@ use std::sync::Arc;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::limits::WORKER_HEARTBEAT;
-use rebound_core::policy::BuyingPolicy;
+use rebound_core::plan::Home;
+use rebound_core::policy::{BuyingPolicy, HOUR};
 use rebound_core::types::{MILLISECOND, Pool, Resources, SECOND, Time};
 use rebound_pricer::catalogue::{Arch, Catalogue, InstanceSpec, Kind};
 use rebound_pricer::throughput::{Need, Throughputs, family};
 use rebound_pricer::tracker::{MarketSetup, SLOT_MIB};
+use rebound_pricer::transfer::Nat;
 
 pub use least::{least, whole};
 pub use load::Wave;
 pub use market::{Era, MarketError, SimMarket, crossings};
-pub use outcome::{AgePercentiles, Day, Outcome, Sample};
+pub use outcome::{AgePercentiles, Day, Outcome, Sample, WorkOutcome};
 pub use requests::Requests;
 pub use week::Week;
+pub use work::Work;
 
 use crate::baseline::Baseline;
 use crate::cloud::{Behaviour, SimCloud};
 
-/// The recogniser of all simulated photos.
+/// The recogniser of simulated photos, unless their [`Work`] names another.
 pub const RECOGNISER: &str = "noop";
 /// Number of machines that a pool has if no recording says otherwise.
 pub const POOL_ROOM: u32 = 200;
@@ -60,6 +65,8 @@ pub struct Scenario {
     pub from: Time,
     /// No wave of photos begins after this time.
     pub until: Time,
+    /// The kinds of photos; at least one.
+    pub works: Vec<Work>,
     /// The photos that arrive, grouped into waves: photos of one wave arrive soon after each other.
     pub waves: Vec<Wave>,
     /// Time from the first submission of a job to its deadline, in µs. If the submission is rejected and repeated, the
@@ -81,6 +88,8 @@ pub struct Scenario {
     pub never_join: u64,
     /// Number of machines per million that shut down instead of starting their agent.
     pub die_at_boot: u64,
+    /// Parts of the cloud that break for a time.
+    pub outages: Vec<Outage>,
     /// The buying policy.
     pub policy: BuyingPolicy,
     /// A baseline that decides instead of the policy. The policy's caps and billing terms still apply.
@@ -109,10 +118,32 @@ pub struct Cluster {
     pub reads_quotas: bool,
     /// Slots of a worker on the server. They are free, and as fast as those of [`SERVER_TYPE`] with credits.
     pub server_slots: u32,
-    /// Each wave is a visit, which is opened this many µs before its first photo.
-    pub opens_visits: Option<u64>,
     /// Photos come through S3 and its queue, and their notices take between these two numbers of µs.
     pub notices_take: Option<(u64, u64)>,
+}
+
+/// A time in which some pools are broken.
+#[derive(Clone, Debug)]
+pub struct Outage {
+    /// Patterns of the pools.
+    pub pools: Vec<String>,
+    /// When they break.
+    pub from: Time,
+    /// When they work again.
+    pub until: Time,
+    /// How they break.
+    pub kind: OutageKind,
+}
+
+/// How pools break.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum OutageKind {
+    /// Machines start and are billed, but reach no server. Those that worked fall silent.
+    #[default]
+    Dark,
+    /// No machine starts, and spot machines are taken back.
+    Dry,
 }
 
 /// The instance type of the simulated server.
@@ -138,11 +169,9 @@ impl Scenario {
     /// Makes each family's photos take up to `percent` more or less time, as the seed decides.
     pub fn vary_families(&mut self, percent: u64) {
         let rng = crate::rng::Rng::new(self.seed).branch("speeds");
-        for kind in self.market.clone().types() {
-            let mut timing = self.timing(kind);
-            timing.photo = timing.photo * rng.branch(family(kind)).within(100 - percent, 100 + percent) / 100;
-            self.types.insert(kind.to_owned(), timing);
-        }
+        self.scale_photos(|kind| {
+            rng.branch(family(kind)).within(100 - percent, 100 + percent) as f64 / 100.0
+        });
     }
 
     /// How long photos and boots take on an instance type in this scenario.
@@ -182,6 +211,7 @@ pub fn faultless_cloud() -> Behaviour {
     Behaviour {
         capacity: POOL_ROOM,
         quota: QUOTA,
+        fills_in_order: true,
         ..Behaviour::default()
     }
 }
@@ -217,22 +247,17 @@ fn need(recogniser: &str, spec: &InstanceSpec) -> Need {
 /// does not say how fast the recogniser is on this type.
 pub fn measured_photo(
     speeds: &Throughputs,
-    recogniser: &str,
+    work: &Work,
     catalogue: &Catalogue,
     instance_type: &str,
 ) -> Option<u64> {
     let (facts, slots) = slots(catalogue, instance_type)?;
-    let need = need(recogniser, &facts);
+    let need = need(&work.recogniser, &facts);
     let speed = speeds.speed(&need, instance_type, &facts);
     let sustained = speed.filter(|_| speeds.knows(&need, instance_type))?.us_per_photo * u64::from(slots);
     // The simulated worker slows down by itself when its credits are spent.
     let mean = sustained * u64::from(facts.baseline_permille) / 1_000;
-    Some(((mean as f64 / mean_over_median()) as u64).max(1))
-}
-
-/// Simulated times have a log-normal distribution, whose mean is this many times its median.
-fn mean_over_median() -> f64 {
-    (rebound_proto::agent::NOOP_SPREAD.powi(2) / 2.0).exp()
+    Some(((mean as f64 / work.mean_over_median()) as u64).max(1))
 }
 
 /// The table of speeds that measuring each instance type of a market would give. `photo` returns the median µs of a
@@ -245,22 +270,30 @@ pub fn speeds_table(market: &SimMarket, photo: impl Fn(&str) -> u64) -> Result<S
     let catalogue = Catalogue::built_in()?;
     let mut table = "instance_type,recogniser,photos_per_hour\n".to_owned();
     for kind in market.types() {
-        let unknown = || {
-            MarketError(format!(
-                "{kind} is not a known instance type, or has no room for a photo"
-            ))
-        };
-        let (_, slots) = slots(&catalogue, kind).ok_or_else(unknown)?;
-        let mean = photo(kind).max(1) as f64 * mean_over_median();
-        let photos = (u64::from(slots) * 3_600 * SECOND) as f64 / mean;
+        let (_, slots) = slots(&catalogue, kind).ok_or_else(|| unknown_type(kind))?;
+        let mean = photo(kind).max(1) as f64 * Work::default().mean_over_median();
+        let photos = (u64::from(slots) * HOUR) as f64 / mean;
         table += &format!("{kind},{RECOGNISER},{:.0}\n", photos.max(1.0));
     }
     Ok(table)
 }
 
+fn unknown_type(kind: &str) -> MarketError {
+    MarketError(format!(
+        "{kind} is not a known instance type, or has no room for a photo"
+    ))
+}
+
 /// What the pricer knows about a scenario's market at the start.
 fn market_setup(scenario: &Scenario) -> Result<MarketSetup, MarketError> {
-    let mut known = MarketSetup::default();
+    let mut known = MarketSetup {
+        nat: Nat::None,
+        home: Home {
+            region: scenario.works[0].region.clone(),
+            ..Home::default()
+        },
+        ..MarketSetup::default()
+    };
     for (pool, price) in &scenario.market.on_demand {
         let listed = rebound_pricer::on_demand::Listed::Price(*price);
         known
@@ -268,9 +301,23 @@ fn market_setup(scenario: &Scenario) -> Result<MarketSetup, MarketError> {
             .list(&pool.region, &pool.instance_type, listed)
             .map_err(MarketError)?;
     }
-    let speeds = speeds_table(&scenario.market, |kind| scenario.timing(kind).photo)?;
-    if !scenario.cluster.is_unmeasured {
-        known.throughputs = Throughputs::parse("speeds", &speeds)?;
+    // Other systems learn no speeds. Their users have measured them beforehand.
+    let is_foreign = scenario.baseline.as_ref().is_some_and(Baseline::is_foreign);
+    let catalogue = Catalogue::built_in()?;
+    for kind in scenario.market.types() {
+        slots(&catalogue, kind).ok_or_else(|| unknown_type(kind))?;
+        // Of several works with one recogniser, the first counts.
+        for (at, work) in scenario.works.iter().enumerate().rev() {
+            let parallel = work.parallel(&catalogue, kind);
+            if parallel > 0 && (is_foreign || !scenario.cluster.is_unmeasured) {
+                let mean = (scenario.photo_of(at, kind) as f64 * work.mean_over_median()) as u64;
+                let speeds = &mut known.throughputs;
+                let us = mean.max(parallel.into());
+                speeds
+                    .record(&work.recogniser, kind, parallel.into(), us)
+                    .map_err(MarketError)?;
+            }
+        }
     }
     known
         .limits
@@ -284,7 +331,7 @@ fn market_setup(scenario: &Scenario) -> Result<MarketSetup, MarketError> {
 ///
 /// # Errors
 ///
-/// If an instance type of the market is unknown, or no photo fits on it.
+/// If an instance type of the market is unknown, or no photo fits on it. Or if a setting cannot be played.
 ///
 /// # Panics
 ///

@@ -219,6 +219,7 @@ impl Replay {
             at: arrival.at,
             photos: arrival.photos,
             over: 0,
+            work: 0,
         };
         self.arrivals.iter().map(wave).collect()
     }
@@ -331,6 +332,8 @@ mod tests {
             recogniser: "noop".into(),
             resources: Resources::default(),
             due: vec![(Some(Time(at.0 + 900 * SECOND)), 5_000)],
+            is_upload: Default::default(),
+            slower: Default::default(),
         });
         fleet
     }

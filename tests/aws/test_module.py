@@ -263,10 +263,17 @@ def test_every_option_is_applied_and_taken_down(account, module, tmp_path):
     assert settings["queue"][0]["deadline_s"] == 60
 
     elb = account.client("elbv2")
-    (group,) = elb.describe_target_groups()["TargetGroups"]
-    targets = elb.describe_target_health(TargetGroupArn=group["TargetGroupArn"])["TargetHealthDescriptions"]
-    assert sorted(f"{one['Target']['Id']}:7401" for one in targets) == outputs["servers"]
-    assert settings["listen"]["web"] == f"0.0.0.0:{group['Port']}"
+    by_check = {group["HealthCheckPath"]: group for group in elb.describe_target_groups()["TargetGroups"]}
+    assert set(by_check) == {"/healthz", "/healthz?leader=true"}
+    for group in by_check.values():
+        targets = elb.describe_target_health(TargetGroupArn=group["TargetGroupArn"])["TargetHealthDescriptions"]
+        assert sorted(f"{one['Target']['Id']}:7401" for one in targets) == outputs["servers"]
+        assert settings["listen"]["web"] == f"0.0.0.0:{group['Port']}"
+    (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
+    listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
+    rules = [rule for listener in listeners for rule in elb.describe_rules(ListenerArn=listener["ListenerArn"])["Rules"]]
+    (uploads,) = (rule for rule in rules if "/v1/uploads/*" in json.dumps(rule["Conditions"]))
+    assert uploads["Actions"][0]["TargetGroupArn"] == by_check["/healthz?leader=true"]["TargetGroupArn"]
 
     groups = account.client("autoscaling")
     actions = groups.describe_scheduled_actions(AutoScalingGroupName=f"{name}-server-1")["ScheduledUpdateGroupActions"]

@@ -253,3 +253,69 @@ fn mistakes_name_their_file_and_line() {
         "prices.csv:2:",
     );
 }
+
+#[test]
+fn an_estimate_needs_only_reps_and_a_region_and_names_the_source_of_each_price() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let args = [
+        "cost",
+        "estimate",
+        "--reps",
+        "1",
+        "--seeds",
+        "1",
+        "--region",
+        "af-south-1",
+    ];
+    let estimate = json(folder.path(), &args);
+    let number = |value: &Value| value.as_f64().expect("a number");
+    let items = estimate["items"].as_array().expect("a list");
+    let sum: f64 = items.iter().map(|item| number(&item["usd"])).sum();
+    assert!(
+        (sum - number(&estimate["usd"])).abs() < 1e-6 && sum > 50.0,
+        "{estimate}"
+    );
+    assert!(
+        items
+            .iter()
+            .all(|item| item["source"] != "" && item["date"] != ""),
+        "{estimate}"
+    );
+    let choices = estimate["choices"].as_array().expect("a list");
+    let names = Vec::from_iter(choices.iter().filter_map(|choice| choice["name"].as_str()));
+    assert_eq!(names[0], "visit_wait = 30s");
+    assert!(names.ends_with(&["machines for the peak", "Lambda"]), "{names:?}");
+    assert!(number(&choices[0]["p95_wait_s"]) < 30.0, "{estimate}");
+    for (wrong, says) in [
+        (["--region", "mars-1", "--wait", "30s"], "write one of af-south-1"),
+        (["--region", "eu-west-1", "--wait", "5s"], "which takes 7.2 s"),
+    ] {
+        let done = rebound(folder.path(), &[&args[..6], &wrong].concat());
+        assert!(done.code == Some(2) && done.stderr.contains(says), "{done:?}");
+    }
+}
+
+#[test]
+fn a_setting_that_a_scenario_cannot_play_is_refused_with_its_line() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (more, says) in [
+        ("photos_each = 2", "morning.toml:9"),
+        ("region = \"eu-west-1\"", "the market has no pool in eu-west-1"),
+        ("gpus = 1", "no type of the market has that much"),
+        (
+            "[[outage]]\npools = [\"c5.*@*\"]\nafter = \"1m\"\nlasts = \"1m\"",
+            "no pool that fits c5.*@*",
+        ),
+        (
+            "[[work]]\nphoto_seconds = 500\ndeadline = \"5m\"",
+            "no photo takes less than 300 s",
+        ),
+    ] {
+        let path = scenario(folder.path(), &format!("{SCENARIO}{more}\n"));
+        let done = rebound(folder.path(), &["sim", "run", &path]);
+        assert!(
+            done.code == Some(2) && done.stderr.contains(says),
+            "{more}: {done:?}"
+        );
+    }
+}

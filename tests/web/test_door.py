@@ -153,6 +153,13 @@ def test_a_server_that_must_stop_tells_the_load_balancer_and_works_on(new_cluste
     client.post("/v1/jobs", json=JOB).raise_for_status()
 
 
+def test_a_load_balancer_can_find_the_leader(cluster: Cluster) -> None:
+    def status(server: Server) -> int:
+        return cluster.client("reader", server=server).get("/healthz", params={"leader": "true"}).status_code
+
+    assert [status(server) for server in (cluster.leader(), *cluster.followers())] == [200, 503, 503]
+
+
 def test_without_a_leader_callers_are_told_to_come_back(new_cluster: NewCluster) -> None:
     cluster = new_cluster(workers=0)
     last, other = cluster.followers()

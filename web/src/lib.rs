@@ -48,6 +48,8 @@ pub struct Web {
     pub pages: PageFiles,
     /// The server's gRPC services for clients, each behind its guard and forwarder.
     pub services: tonic::service::Routes,
+    /// This server's id.
+    pub server: ReplicaId,
     /// The leader, as far as this server knows.
     pub leader: watch::Receiver<Option<ReplicaId>>,
     /// True once the server is about to stop; see [`Config::drain_s`].

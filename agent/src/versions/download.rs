@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf as _, Bytes};
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use rebound_agent_protocol::layer::{self, PART_BYTES};
 use rebound_agent_protocol::manifest::Layer;
 use ring::digest::{SHA256, digest};
-use tokio::sync::{OnceCell, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tonic::Status;
 use tracing::warn;
 
 use crate::data_dir::OwnFolder;
+use crate::fetch::signed::SignedUrls;
 use crate::remote::Remote;
 
 /// How many parts of a layer are on their way at once. Each takes up to twice [`PART_BYTES`] of memory.
@@ -30,13 +31,13 @@ const TRIES: u32 = 3;
 pub(super) struct Download<'a> {
     remote: &'a Remote,
     version: &'a str,
-    s3: &'a OnceCell<Option<reqwest::Client>>,
+    s3: &'a SignedUrls,
     /// False once the store has turned out not to be in S3, or S3 has failed.
     tries_s3: AtomicBool,
 }
 
 impl<'a> Download<'a> {
-    pub fn new(remote: &'a Remote, version: &'a str, s3: &'a OnceCell<Option<reqwest::Client>>) -> Self {
+    pub fn new(remote: &'a Remote, version: &'a str, s3: &'a SignedUrls) -> Self {
         let tries_s3 = AtomicBool::new(true);
         Download {
             remote,
@@ -116,27 +117,9 @@ impl<'a> Download<'a> {
         if signed.url.is_empty() {
             return Ok(None);
         }
-        let client = self
-            .s3
-            .get_or_init(async || crate::fetch::web::s3_client().ok())
-            .await;
-        let request = client
-            .as_ref()
-            .ok_or_else(|| Status::internal("no HTTP client"))?
-            .get(signed.url);
-        let request = signed
-            .headers
-            .iter()
-            .fold(request, |request, (name, value)| request.header(name, value));
-        let broken = |error: reqwest::Error| Status::unavailable(error.without_url().to_string());
-        let mut response = request
-            .send()
-            .await
-            .and_then(|response| response.error_for_status())
-            .map_err(broken)?;
-        let mut content =
-            Vec::with_capacity(MAX_FILE_BYTES.min(response.content_length().unwrap_or(0) as usize));
-        while let Some(piece) = response.chunk().await.map_err(broken)? {
+        let mut pieces = std::pin::pin!(self.s3.get(&signed.url, signed.headers).await?);
+        let mut content = Vec::new();
+        while let Some(piece) = pieces.try_next().await? {
             content.extend_from_slice(&piece);
             if content.len() > MAX_FILE_BYTES {
                 return Err(Status::out_of_range("the file is too long"));

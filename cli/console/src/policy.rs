@@ -84,6 +84,11 @@ struct File {
     environment: Vec<EnvironmentTable>,
     spares: Option<SparesTable>,
     minute_usd: Option<f64>,
+    visit_wait: Option<String>,
+    try_percent: Option<f64>,
+    download_mb: Option<u32>,
+    #[serde(default)]
+    uploads_may_leave: bool,
     #[serde(default)]
     allow_types: Vec<String>,
     #[serde(default)]
@@ -546,6 +551,16 @@ impl File {
         own.billing = self.billing.to_core(own.billing)?;
         own.allow_types.clone_from(&self.allow_types);
         own.minute = minute("minute_usd", self.minute_usd)?;
+        let wait = self
+            .visit_wait
+            .as_ref()
+            .map(|wait| time("visit_wait", Some(wait), 0));
+        own.visit_wait = wait.transpose()?;
+        let share = self
+            .try_percent
+            .map(|share| percent("try_percent", Some(share), 0));
+        own.try_share = share.transpose()?;
+        (own.download_mb, own.uploads_may_leave) = (self.download_mb, self.uploads_may_leave);
         Ok(())
     }
 }

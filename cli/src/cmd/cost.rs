@@ -1,9 +1,10 @@
-//! `rebound cost`: what machines cost, by hour, pool, environment or job, and which commitments would pay off.
+//! `rebound cost`: what a cluster will cost, what it has cost, and which commitments would pay off.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use rebound_api::bill;
 use rebound_api::costs::CostsView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
@@ -18,6 +19,8 @@ use super::delegate::{self, DelegatedArgs};
 /// The subcommands of `rebound cost`.
 #[derive(Debug, Subcommand)]
 pub enum CostCommand {
+    /// Estimate a month's whole bill on AWS, and the waits, from a number of reps or of photos. Needs no cluster
+    Estimate(DelegatedArgs),
     /// Show costs by hour, pool, environment or job, beside what the same machines would have cost on demand
     Report(ReportArgs),
     /// Show which reservations or savings plan would pay off, if any. Only --buy buys one
@@ -48,6 +51,8 @@ const JOBS_SHOWN: u32 = 20;
 enum By {
     /// Each hour with costs, the last 192 at most
     Hour,
+    /// Each item of the whole bill, with servers, S3 and transfer, for those hours
+    Item,
     /// Each capacity pool, summed over all time
     Pool,
     /// Each environment, summed over all time
@@ -60,7 +65,7 @@ enum By {
 pub async fn run(ctx: &mut Context, command: CostCommand) -> Result<Exit, Failure> {
     match command {
         CostCommand::Report(args) => reports(ctx, args).await,
-        CostCommand::Commitments(_) => delegate::run(delegate::SIM),
+        CostCommand::Estimate(_) | CostCommand::Commitments(_) => delegate::run(delegate::SIM),
     }
 }
 
@@ -98,12 +103,24 @@ async fn reports(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure> {
             );
             row("billed", words);
         }
+        if let Some((whole, from)) = report
+            .bill_usd
+            .zip(report.bill_from.as_ref())
+            .filter(|_| report.bill.len() > 1)
+        {
+            row(
+                "whole bill",
+                format!("about {} since {from}; see --by item", amount(whole)),
+            );
+        }
         out.table(&mut facts)?;
         out.line("")?;
         out.table(&mut lines(report, args.by))
     })?;
     ctx.print_staleness(&client);
+    let left_out = format!("Estimates use list prices, and leave out {}.", bill::LEFT_OUT);
     ctx.out.note(match args.by {
+        By::Item => &left_out,
         By::Hour => "The last hour may not be over. --by pool, environment or job shows more.",
         By::Pool => "Totals since the cluster began, including hours that are no longer listed.",
         By::Environment => "Totals since the cluster began, including idle time of machines bought for the environment. \"-\" is for machines bought ahead of any work, less what the cloud gave free.",
@@ -153,6 +170,24 @@ fn lines(report: &CostsView, by: By) -> Table {
                     one.photos.to_string(),
                     optional(one.usd_per_thousand),
                     optional(one.billed_usd),
+                ]);
+            }
+            table
+        }
+        By::Item => {
+            let mut table = Table::new(&[
+                ("ITEM", Align::Left),
+                ("$", Align::Right),
+                ("QUANTITY", Align::Left),
+                ("HOW IT IS KNOWN", Align::Left),
+            ]);
+            for item in &report.bill {
+                let quantity = format!("{:.3} {}", item.quantity, item.unit);
+                table.row([
+                    item.name.clone(),
+                    amount(item.usd),
+                    quantity,
+                    bill::standing(item).to_owned(),
                 ]);
             }
             table

@@ -4,6 +4,7 @@ use rebound_core::types::MicroUsd;
 use rebound_proto::v1::{CostHour, CostsReply};
 use serde::Serialize;
 
+use crate::bill::{self, Item};
 use crate::pools::pool_text;
 use crate::text::{clean, time};
 
@@ -28,6 +29,10 @@ pub struct CostsView {
     pub environments: Vec<EnvironmentCostView>,
     /// Jobs of the caller's environment, the most expensive first.
     pub jobs: Vec<JobCostView>,
+    /// The whole bill from `bill_from` until `now`. All items but the workers are estimates.
+    pub bill: Vec<Item>,
+    pub bill_usd: Option<f64>,
+    pub bill_from: Option<String>,
 }
 
 /// The cost of one clock hour.
@@ -90,7 +95,11 @@ impl From<&CostsReply> for CostsView {
             environment: None,
             usd: signed_dollars(reply.shared_micro_usd.into()),
         });
+        let items = Vec::from_iter(reply.bill.iter().map(bill::from_proto));
         CostsView {
+            bill_usd: (!items.is_empty()).then(|| bill::sum(&items)),
+            bill_from: (!items.is_empty()).then(|| time(reply.bill_from_us)),
+            bill: items,
             now: time(reply.now_us),
             usd: MicroUsd(money).dollars(),
             on_demand_usd: MicroUsd(sum(|hour| hour.at_most_micro_usd)).dollars(),

@@ -6,6 +6,7 @@ use rebound_core::query::Balance;
 use rebound_core::types::{MicroUsd, SECOND};
 use serde::{Deserialize, Serialize};
 
+use crate::bill::{self, Item};
 use crate::text::{clean, counted, duration, time, to_the_second};
 
 /// What happened between two times. The servers store it, so a new field needs a default.
@@ -25,6 +26,8 @@ pub struct DailyReport {
     pub figures: Figures,
     /// What spares and servers would have cost while they slept. `None` for an environment: it pays for neither.
     pub sleep_saved_usd: Option<f64>,
+    /// In the cluster's report, the whole bill. All items but the workers are estimates.
+    pub bill: Vec<Item>,
     /// In the cluster's report, the figures of each environment to which anything happened.
     pub environments: BTreeMap<String, Figures>,
     /// What needs attention, in sentences.
@@ -151,6 +154,21 @@ impl DailyReport {
             all.rebounds,
             counted(all.reclaimed, "spot machine")
         ));
+        if self.bill.len() > 1 {
+            lines.extend([
+                String::new(),
+                format!("Whole bill:  about {}", usd(bill::sum(&self.bill))),
+            ]);
+            let line = |item: &Item| {
+                format!(
+                    "- {}: {} ({})",
+                    clean(&item.name),
+                    usd(item.usd),
+                    bill::standing(item)
+                )
+            };
+            lines.extend(self.bill.iter().map(line));
+        }
         if !self.environments.is_empty() {
             lines.extend([String::new(), "Environments:".to_owned()]);
         }

@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod bill;
 mod clean;
 pub mod cluster;
 pub mod corrections;

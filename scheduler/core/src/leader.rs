@@ -23,6 +23,7 @@ pub(crate) mod speed;
 pub(crate) mod trial;
 mod troubles;
 mod type_speeds;
+mod visit_pace;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +31,9 @@ use std::time::Duration;
 
 use crate::command::Spec;
 use crate::event::{Event, Fact};
-use crate::limits::{CLOCK_OFF_MAX, CLOCK_SLEW_DIVISOR, SCALING_ROUND_EVERY, WORKER_HEARTBEAT};
+use crate::limits::{
+    CLOCK_OFF_MAX, CLOCK_SLEW_DIVISOR, SCALING_ROUND_EACH, SCALING_ROUND_EVERY, WORKER_HEARTBEAT,
+};
 use crate::plan::fleet::{Fleet, Forecast, MinuteCounts, Unit};
 use crate::plan::market::MarketView;
 use crate::plan::observation::Demand;
@@ -38,6 +41,7 @@ use crate::policy::{Foresight, Mode};
 use crate::state::State;
 use crate::state::fleet::machines::EndReason;
 use crate::state::work::jobs::Job;
+use crate::state::work::visits::{ID_LABEL, label};
 
 use crate::types::{EnvId, Index, JobId, Mono, Now, ReplicaId, SpecId, Term, Time, WorkerId};
 use crate::version::{Build, IDS};
@@ -259,6 +263,8 @@ pub struct Leader {
     pub recent_arrivals: RecentLoad,
     /// Bursts of photos that arrive now.
     pub influx: Influx,
+    /// How fast reps take photos.
+    visit_pace: visit_pace::VisitPace,
 }
 
 impl Leader {
@@ -312,6 +318,7 @@ impl Leader {
             recent_done: RecentLoad::default(),
             recent_arrivals: RecentLoad::default(),
             influx: Influx::default(),
+            visit_pace: Default::default(),
         }
     }
 
@@ -387,9 +394,10 @@ impl Leader {
             self.plan_wanted |= !std::mem::take(&mut self.failed.trust).is_empty();
             self.health.readers = Default::default();
         }
+        let every = SCALING_ROUND_EVERY.max(SCALING_ROUND_EACH * state.machines.live_count() as u64);
         let soon = self
             .last_round
-            .is_some_and(|at| elapsed.saturating_sub(at) < SCALING_ROUND_EVERY);
+            .is_some_and(|at| elapsed.saturating_sub(at) < every);
         if control.policy.mode == Mode::Off || !self.round_wanted || self.is_scaling || soon {
             return None;
         }
@@ -417,6 +425,7 @@ impl Leader {
                 rate: photos.saturating_mul(1_000_000) / 60,
             });
         fleet.forecasts.extend(steady);
+        fleet.visits = self.visit_pace.loads(state, now, &fleet);
         fleet.urgency.soon = self.influx.expected(now);
         if self.is_new(state, running) {
             let silent = |unit: &&mut Unit| unit.over == Some(EndReason::Silent);
@@ -451,6 +460,13 @@ impl Leader {
         if let Some((job, spec)) = work_of(event, state) {
             self.recent_arrivals.record(spec.name(), event.at, *count);
             self.influx.record(job.spec, event.at, *count);
+            if let Some(env) = state
+                .specs
+                .home(job.spec)
+                .filter(|_| label(&job.labels, ID_LABEL).is_some())
+            {
+                self.visit_pace.record(env, *count);
+            }
         }
         let Some(control) = state
             .control

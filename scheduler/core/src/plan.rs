@@ -7,7 +7,7 @@ pub use crate::command::{
 };
 pub use capacity::{Uncapped, capacity, finished, within_caps};
 pub use fleet::{Expected, Fleet, Locality, Need, Unit, Urgency};
-pub use market::{Basis, MarketView, PRICES_KNOWN, Quote, Speed};
+pub use market::{Basis, Family, Home, Learning, MarketView, PRICES_KNOWN, Quote, Speed};
 pub use observation::Observation;
 
 pub(crate) mod capacity;

@@ -201,7 +201,7 @@ pub struct BuyingPolicy {
     /// Target time for finishing photos that have already missed their deadline, in µs. It also applies to photos that
     /// no machine bought now could finish in time. For those, it is measured from when such a machine would be ready.
     pub late_within: u64,
-    /// µs from a launch until the machine takes work, for pools that have no measured time.
+    /// µs from a launch until the machine takes work, until a machine has been measured.
     pub ready: u64,
     /// Extra machines to buy beyond what is needed, in thousandths of what is needed.
     pub spare: u32,
@@ -265,6 +265,18 @@ pub struct BuyingPolicy {
     /// Patterns of old or small instance types that may be bought too, such as `m4.*`.
     #[serde(default)]
     pub allow_types: Vec<String>,
+    /// See [`BuyingPolicy::visit_wait`].
+    #[serde(default)]
+    pub visit_wait: Option<u64>,
+    /// See [`BuyingPolicy::try_share`].
+    #[serde(default)]
+    pub try_share: Option<u32>,
+    /// See [`BuyingPolicy::download_mb`].
+    #[serde(default)]
+    pub download_mb: Option<u32>,
+    /// True if uploads may be read outside the region of the file store.
+    #[serde(default)]
+    pub uploads_may_leave: bool,
 }
 
 impl Default for BuyingPolicy {
@@ -319,11 +331,30 @@ impl Default for BuyingPolicy {
             billing: bill::EC2,
             minute: None,
             allow_types: Vec::new(),
+            visit_wait: None,
+            try_share: None,
+            download_mb: None,
+            uploads_may_leave: false,
         }
     }
 }
 
 impl BuyingPolicy {
+    /// The time in µs from a visit's last photo to its last result that 95 of 100 visits should not exceed.
+    pub fn visit_wait(&self) -> u64 {
+        self.visit_wait.unwrap_or(30 * SECOND)
+    }
+
+    /// The share of a day's money that may go to machines which try other families, in thousandths.
+    pub fn try_share(&self) -> u32 {
+        self.try_share.unwrap_or(50)
+    }
+
+    /// The MB that a new worker downloads from the file store's region, without pushed versions.
+    pub fn download_mb(&self) -> u32 {
+        self.download_mb.unwrap_or(60)
+    }
+
     /// An amount plus the share that the policy wants in reserve (`spare`).
     pub fn with_spare(&self, much: u128) -> u128 {
         much * u128::from(WHOLE + self.spare) / u128::from(WHOLE)

@@ -89,6 +89,9 @@ pub const HEALTH: u16 = 15;
 /// From this version on, recognisers can be pushed ([`crate::state::recognisers`]), jobs have parameters, and attempts
 /// have logs and name their recogniser's version.
 pub const PUSH: u16 = 16;
+/// From this version on, uploads stay in their region, and decisions can be about trials of families, stragglers and the
+/// pace of launches.
+pub const REAL_WORK: u16 = 16;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
 pub const NEXT: u16 = 17;

@@ -11,7 +11,7 @@ use rebound_core::policy::{BuyingPolicy, EnvRule};
 use rebound_core::state::Brake;
 use rebound_core::state::visits::{OpenVisit, VisitCommand};
 use rebound_core::types::*;
-use rebound_core::version::{VCPU_QUOTAS, VISITS, WEB};
+use rebound_core::version::{REAL_WORK, VCPU_QUOTAS, VISITS, WEB};
 
 use crate::harness::{MINUTE, PRICE, Run, pool};
 
@@ -185,4 +185,29 @@ fn the_books_charge_for_an_address_only_where_machines_have_one() {
         let books = run.state.ledger(Time(run.at.0 + 60 * MINUTE));
         assert_eq!(books.pools[0].1.paid, PRICE + address, "{version} {private}");
     }
+}
+
+#[test]
+fn visits_expect_their_worker_in_the_region_of_the_store_unless_the_policy_allows_others() {
+    let regions = |change: fn(&mut BuyingPolicy)| {
+        let mut run = run_at(REAL_WORK, roomy);
+        let mut policy = seen(&run).control.policy;
+        change(&mut policy);
+        run.steer(policy);
+        open(&mut run, "a1", "");
+        let mut market = MarketView::default();
+        market.home.region = "eu-west-1".into();
+        let fleet = fleet(&run.state, run.at, &Arc::new(market), 1, Vec::new(), |_| None).unwrap();
+        fleet.expected[0].locality.regions.clone()
+    };
+    assert_eq!(regions(|_| {}), ["eu-west-1"]);
+    assert_eq!(regions(|policy| policy.uploads_may_leave = true), [""; 0]);
+    let elsewhere = |policy: &mut BuyingPolicy| {
+        policy.environments = vec![EnvRule {
+            name: "shops".into(),
+            regions: vec!["eu-north-1".into()],
+            ..EnvRule::default()
+        }];
+    };
+    assert_eq!(regions(elsewhere), ["eu-north-1"]);
 }

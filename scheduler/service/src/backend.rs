@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+pub use rebound_api::bill::Setup;
 use rebound_core::state::{LimitUse, Member};
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
@@ -74,6 +75,10 @@ pub trait Host: Send + Sync {
     fn client_address(&self, id: ReplicaId) -> String;
     /// Where browsers reach the cluster, without a slash at the end; empty if this server has no web listener.
     fn web_url(&self) -> String;
+    /// The cloud's region that has the file store; empty if the cluster buys in none.
+    fn store_region(&self) -> &str;
+    /// What the cluster pays for besides its workers.
+    fn billed(&self) -> Setup;
     /// The servers whose state differed from this one's at the same log entry.
     fn differs_from(&self) -> Vec<ReplicaId>;
     /// Checks the address of a server: without TLS, it must be a loopback address.

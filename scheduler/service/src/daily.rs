@@ -220,12 +220,14 @@ impl Daily {
             .spares_saved
             .saturating_sub(before.spares_saved)
             .saturating_add(servers);
+        let bill = is_all.then(|| rebound_api::bill::of(&self.host.billed(), &now.since(before), now.at.0));
         let mut report = DailyReport {
             cluster: books.settings.cluster.clone(),
             environment: (!is_all).then(|| about.to_owned()),
             date: books.date(about, before.at).to_string(),
             time_zone: books.zone(about).to_owned(),
             sleep_saved_usd: is_all.then(|| MicroUsd(saved).dollars()),
+            bill: bill.unwrap_or_default(),
             ..DailyReport::between(before, &now)
         };
         let (vitals, silent) = self.documents.read(PROBE_ENVIRONMENT, GetVitals).await?;

@@ -1,5 +1,6 @@
 //! The calls about the machines that the cluster buys, and the policy for buying them.
 
+use rebound_api::bill;
 use rebound_core::codec::policy::{policy_in, policy_out};
 use rebound_core::codec::{self, ledger, pool_in};
 use rebound_core::query::{
@@ -166,7 +167,12 @@ async fn costs(
     request: v1::CostsRequest,
 ) -> Result<v1::CostsReply, ApiError> {
     let jobs = request.jobs;
-    let all = ledger::costs(&service.view(call, request.timeout_us, GetCosts { jobs }).await?);
+    let view = service.view(call, request.timeout_us, GetCosts { jobs }).await?;
+    let items = bill::of(&service.host.billed(), &view.period, view.now.0);
+    let all = v1::CostsReply {
+        bill: items.into_iter().map(bill::to_proto).collect(),
+        ..ledger::costs(&view)
+    };
     Ok(match call.scope() {
         Scope::All => all,
         Scope::Own => own_costs(all, call.environment()),

@@ -54,6 +54,10 @@ pub async fn open_job(
             !dates_visit || parse_date(value).is_none_or(|date| has_begun(service, date))
         });
     }
+    let first = open.photos.get(0).unwrap_or_default();
+    if open.spec.region.is_empty() && first.starts_with(rebound_proto::UploadUri::PREFIX) {
+        open.spec.region = service.host.store_region().to_owned();
+    }
     let local = check_local(service, call, timeout_us, &open.photos).await;
     local.inspect_err(|error| audit_place(service, call, "Jobs/Open", error))?;
     // A photo with an id names the replaced one by its id.

@@ -51,6 +51,10 @@ pub struct CloudConfig {
     /// `server-1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<PathBuf>,
+    /// The id of this server's zone, such as `euw1-az1`. With it, the cost of transfer to other zones counts when pools
+    /// are compared. That matters if uploads reach workers through a server, because `files.bucket` is not set.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub zone_id: String,
     /// The EC2 regions where machines may run, with the resources set up in each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub region: Vec<Region>,
@@ -64,6 +68,7 @@ impl Default for CloudConfig {
             machines_of: None,
             prices_every_ms: PRICES_EVERY_MS,
             identity: None,
+            zone_id: String::new(),
             region: Vec::new(),
         }
     }
@@ -112,6 +117,11 @@ impl CloudConfig {
     /// The AWS region in which a bucket is looked for first.
     pub fn home(&self) -> &str {
         self.region.first().map_or("us-east-1", |region| &region.name)
+    }
+
+    /// The region of the servers and their files: the first in which they buy. Empty if they buy in none.
+    pub fn store_region(&self) -> &str {
+        self.region.first().map_or("", |region| &region.name)
     }
 
     /// The parsed [`CloudConfig::address`], if there is one.

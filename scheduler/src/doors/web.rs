@@ -24,6 +24,7 @@ pub async fn serve(
         config: Arc::new(config),
         pages,
         services: client_routes(&agents, &ConnLimits::default()).prepare(),
+        server: agents.guard.service.host.id(),
         leader: agents.handle.watch_leader(),
         is_draining,
     };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rebound_core::plan::Home;
 use rebound_ec2::driver::{Setup, VERSION};
 use rebound_ec2::identity::Certificates;
 use rebound_ec2::region::Region;
@@ -75,6 +76,11 @@ pub(super) fn watch_market(
         .iter()
         .filter(|_| config.cloud.driver == Driver::Ec2);
     files.zones.all = regions.flat_map(Region::zones).collect();
+    files.home = Home {
+        region: config.cloud.store_region().to_owned(),
+        zone_id: config.cloud.zone_id.clone(),
+        serves_uploads: config.files.bucket.is_none(),
+    };
     let every = Duration::from_millis(config.cloud.prices_every_ms);
     let listed = files.on_demand.clone();
     let mut watcher = MarketWatcher::new(cloud.clone(), clock, files, every)?;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rebound_core::state::{LimitUse, Member};
 use rebound_core::types::ReplicaId;
+use rebound_pricer::bill::Setup;
 use rebound_proto::v1;
 use rebound_service::backend::{ApiError, BackupHealth, Host, wall_us};
 use rebound_tls::Authority;
@@ -26,6 +27,7 @@ pub(super) struct ThisServer {
     pub credentials: ServerCredentials,
     pub backups: Health,
     pub monitor: Arc<Monitor>,
+    pub billed: Setup,
 }
 
 #[tonic::async_trait]
@@ -41,6 +43,17 @@ impl Host for ThisServer {
     fn certificate_cluster(&self) -> String {
         let own = self.credentials.live().and_then(|live| live.own());
         own.map_or_else(|| self.cluster().to_owned(), |own| own.name.cluster)
+    }
+
+    fn billed(&self) -> Setup {
+        Setup {
+            servers: self.members().len() as u32,
+            ..self.billed.clone()
+        }
+    }
+
+    fn store_region(&self) -> &str {
+        self.config.cloud.store_region()
     }
 
     fn web_url(&self) -> String {

@@ -22,6 +22,7 @@ pub(crate) fn agents(roster: Arc<Roster>, handle: &Handle) -> AgentStreams {
     let monitor = alarms::Monitor::start(config.clone(), roster.clone(), holders.folder.clone(), handle);
     let files = Files::new(holders);
     let host = ThisServer {
+        billed: Default::default(),
         backups: Default::default(),
         config,
         monitor,

@@ -37,6 +37,7 @@ calls! {
     "Galleries/Put", Rule::Worker => put_claimed(Upload) -> v1::PutFileReply;
     "Galleries/Get", Rule::Worker => get_claimed(v1::GetFileRequest) -> Parts;
     "Galleries/Photo", Rule::Worker => photo(v1::WorkerPhotoRequest) -> Parts;
+    "Galleries/PhotoUrl", Rule::Worker => photo_url(v1::WorkerPhotoRequest) -> v1::PhotoUrlReply;
 }
 
 calls! {
@@ -153,13 +154,24 @@ async fn photo(
     call: &CallContext,
     request: v1::WorkerPhotoRequest,
 ) -> Result<Parts, ApiError> {
-    photo_for_worker(
-        service,
-        proven(call, request.claim.as_ref())?,
-        &request.uri,
-        request.task,
-    )
-    .await
+    let claim = proven(call, request.claim.as_ref())?;
+    let name = photo_for_worker(service, claim, &request.uri, request.task).await?;
+    Ok(service.files.get(&name).await?)
+}
+
+async fn photo_url(
+    service: &ShelfService,
+    call: &CallContext,
+    request: v1::WorkerPhotoRequest,
+) -> Result<v1::PhotoUrlReply, ApiError> {
+    let claim = proven(call, request.claim.as_ref())?;
+    let name = photo_for_worker(service, claim, &request.uri, request.task).await?;
+    let signed = service.files.url(&name).await?.unwrap_or_default();
+    Ok(v1::PhotoUrlReply {
+        url: signed.url,
+        headers: signed.headers,
+        digest: name.digest.to_string(),
+    })
 }
 
 /// The file with this digest in the environment whose files the calling worker may use.

@@ -9,19 +9,46 @@ use rebound_console::policy::{line_of, text_of};
 use rebound_core::types::SECOND;
 use rebound_dev::command::market::{MarketArgs, photo};
 use rebound_pricer::catalogue::{Catalogue, Kind};
-use rebound_pricer::error::FileError;
-use rebound_pricer::file;
-use rebound_pricer::throughput::Throughputs;
+use rebound_proto::agent::NOOP_SPREAD;
 use rebound_sim::play::load::Visits;
-use rebound_sim::play::{Timing, Week, measured_photo};
+use rebound_sim::play::{Timing, Week, Work, measured_photo};
 use serde::Deserialize;
+
+use super::works::{OutageArgs, WorkArgs};
 
 /// The longest boot of a machine that `--boot-seconds` accepts, in seconds.
 const BOOT_SECONDS_MAX: f64 = 86_400.0;
 /// Likewise for `--notice-seconds`. Each notice must come before the simulation ends.
 const NOTICE_SECONDS_MAX: f64 = 3_600.0;
 /// Fields of a scenario file that have no command-line option.
-const FIELDS_ALONE: [&str; 5] = ["about", "source", "week", "visits", "types"];
+const FIELDS_ALONE: [&str; 8] = [
+    "about",
+    "source",
+    "week",
+    "visits",
+    "types",
+    "environment",
+    "work",
+    "outage",
+];
+/// Pairs of fields of which a file may have only one, because the second would be ignored.
+const CONFLICTS: [(&str, &str); 9] = [
+    ("arrivals", "load"),
+    ("visits", "load"),
+    ("week", "load"),
+    ("work", "load"),
+    ("work", "arrivals"),
+    ("work", "visits"),
+    ("work", "week"),
+    ("known_speeds", "unmeasured"),
+    ("work", "photos_each"),
+];
+/// Pairs of fields of which the first would be ignored without the second.
+const NEEDS: [(&str, &str); 3] = [
+    ("photos_each", "arrivals"),
+    ("speed_column", "family_speeds"),
+    ("usual_family", "family_speeds"),
+];
 
 /// The market and the photos to play. A scenario file has the same fields, with _ in place of -; its paths are relative
 /// to the file.
@@ -58,14 +85,39 @@ pub struct PlayArgs {
     /// table, and on all types without GPUs if it has a row for `other`
     #[arg(long, value_name = "FILE", requires = "market")]
     pub throughput: Option<PathBuf>,
-    /// Name of the recogniser, as in the --throughput file
+    /// Name of the recogniser, as in the --throughput file and in policies
+    #[arg(long, value_name = "NAME", default_value = "shelf-text", requires = "market")]
+    pub recogniser: String,
+    /// The tenant that sends the photos; `default` if not given
+    #[arg(skip)]
+    pub environment: Option<String>,
+    /// The region of the photos. Machines elsewhere pay for their transfer
+    #[arg(long, value_name = "REGION", requires = "market")]
+    pub region: Option<String>,
+    /// Standard deviation of the logarithm of a photo's time. With 1, one photo of a hundred takes ten times the median
+    #[arg(long, value_name = "SIGMA", default_value_t = NOOP_SPREAD, requires = "market")]
+    pub photo_sigma: f64,
+    /// Seconds in which a new worker loads the model
+    #[arg(long, value_name = "SECONDS", default_value_t = 0.0, requires = "market")]
+    pub load_seconds: f64,
+    /// Memory that a photo needs; 1024 if not given
     #[arg(
         long,
-        value_name = "NAME",
-        default_value = "shelf-text",
-        requires = "throughput"
+        value_name = "MIB",
+        default_value_t = 0,
+        hide_default_value = true,
+        requires = "market"
     )]
-    pub recogniser: String,
+    pub memory_mib: u32,
+    /// GPUs that a photo needs
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "market")]
+    pub gpus: u32,
+    /// Several kinds of photos, in place of `load`
+    #[arg(skip)]
+    pub work: Vec<WorkArgs>,
+    /// Parts of the cloud that break for a time
+    #[arg(skip)]
+    pub outage: Vec<OutageArgs>,
     /// Seconds from a machine's state `running` until its agent starts: drawn between these two values
     #[arg(
         long,
@@ -89,9 +141,21 @@ pub struct PlayArgs {
     /// Buy Graviton too
     #[arg(long, requires = "market")]
     pub arm64: bool,
-    /// Begin like a new cluster, which knows no speeds and has to try types
+    /// Begin like a new cluster, which knows no speeds and has to try types. This is the default
     #[arg(long, requires = "market")]
     pub unmeasured: bool,
+    /// Begin like a cluster that has measured every type
+    #[arg(long, requires = "market", conflicts_with = "unmeasured")]
+    pub known_speeds: bool,
+    /// How fast a vCPU of each family is: a table with the column `family`, and a score that is higher for faster ones
+    #[arg(long, value_name = "FILE", requires = "market")]
+    pub family_speeds: Option<PathBuf>,
+    /// The column of --family-speeds with the scores; if not given, the one after `family`
+    #[arg(long, value_name = "NAME", requires = "family_speeds")]
+    pub speed_column: Option<String>,
+    /// The family of --family-speeds on which photos take the time that is given for them
+    #[arg(long, value_name = "FAMILY", default_value = "c5", requires = "family_speeds")]
+    pub usual_family: String,
     /// Photos take up to this much more or less time on each family of types, as the seed decides
     #[arg(long, value_name = "PERCENT", default_value_t = 0, requires = "market")]
     pub families_differ_percent: u64,
@@ -229,17 +293,20 @@ impl PlayArgs {
         usual: Timing,
         types: &mut BTreeMap<String, Timing>,
     ) -> Result<Vec<String>, Failure> {
-        let Some(path) = &self.throughput else {
+        let Some(table) = self.speeds()? else {
             return Ok(Vec::new());
         };
-        let wrong = |error: FileError| Failure::usage(error.to_string()).at("--throughput");
-        let table = file::text(path).and_then(|text| Throughputs::parse(&file::name(path), &text));
-        let (table, catalogue) = (table.map_err(wrong)?, Catalogue::built_in().map_err(wrong)?);
+        let catalogue = Catalogue::built_in().map_err(|error| Failure::failed(error.to_string()))?;
+        let work = Work {
+            recogniser: self.recogniser.clone(),
+            sigma: self.photo_sigma,
+            ..Work::default()
+        };
         let has_gpu = |kind: &&str| catalogue.spec(kind).is_some_and(|spec| spec.kind == Kind::Gpu);
         let (has_cpus, mut lacks) = (!kinds.iter().all(has_gpu), Vec::new());
         for kind in kinds {
             let own = self.types.get(*kind).and_then(|own| own.photo_seconds);
-            match measured_photo(&table, &self.recogniser, &catalogue, kind) {
+            match measured_photo(&table, &work, &catalogue, kind) {
                 _ if own.is_some() => {}
                 Some(photo) => types.entry((*kind).to_owned()).or_insert(usual).photo = photo,
                 // Machines with GPUs are bought only where the market has no others.
@@ -285,10 +352,25 @@ fn parse(text: &str) -> Result<PlayArgs, (usize, String)> {
         let is_option = options.get_arguments().any(|option| option.get_id() == key);
         is_option || FIELDS_ALONE.contains(&key)
     };
-    match all.keys().find(|key| !is_known(key)) {
-        Some(key) => Err((line_of(text, key), format!("unknown field `{key}`"))),
-        None => Ok(PlayArgs { market, ..play }),
+    if let Some(key) = all.keys().find(|key| !is_known(key)) {
+        return Err((line_of(text, key), format!("unknown field `{key}`")));
     }
+    let has = |key: &str| all.contains_key(key);
+    if let Some((first, second)) = CONFLICTS.iter().find(|(first, second)| has(first) && has(second)) {
+        return Err((
+            line_of(text, second),
+            format!("`{first}` replaces `{second}`: keep one of them"),
+        ));
+    }
+    if let Some((first, second)) = NEEDS.iter().find(|(first, second)| has(first) && !has(second)) {
+        return Err((line_of(text, first), format!("`{first}` needs `{second}`")));
+    }
+    let known_speeds = play.known_speeds || has("unmeasured") && !play.unmeasured;
+    Ok(PlayArgs {
+        market,
+        known_speeds,
+        ..play
+    })
 }
 
 /// The failure for a scenario in `folder` that names a third-party recording which this machine lacks.
@@ -296,9 +378,19 @@ fn lacking_recording(play: &PlayArgs, folder: &Path) -> Option<Failure> {
     let markets = play.market.market.iter().map(|path| ("--market", path));
     let capacities = play.market.capacity.iter().map(|path| ("--capacity", path));
     let arrivals = play.arrivals.iter().map(|path| ("--arrivals", path));
-    let (option, path) = markets.chain(capacities).chain(arrivals).find(|(_, path)| {
-        path.ancestors().any(|above| above.ends_with("shared/data")) && !folder.join(path).exists()
-    })?;
+    let of_works = play
+        .work
+        .iter()
+        .filter_map(|work| Some(("--work", work.arrivals.as_ref()?)));
+    let speeds = play.family_speeds.iter().map(|path| ("--family-speeds", path));
+    let (option, path) = markets
+        .chain(capacities)
+        .chain(arrivals)
+        .chain(of_works)
+        .chain(speeds)
+        .find(|(_, path)| {
+            path.ancestors().any(|above| above.ends_with("shared/data")) && !folder.join(path).exists()
+        })?;
     let why = format!(
         "{} is missing. This recording does not come with Rebound: docs/internals/data.md says where it is from",
         path.display()
@@ -341,6 +433,11 @@ impl File {
         play.market.capacity.iter_mut().for_each(beside);
         play.arrivals.iter_mut().for_each(beside);
         play.throughput.iter_mut().for_each(beside);
+        play.family_speeds.iter_mut().for_each(beside);
+        play.work
+            .iter_mut()
+            .filter_map(|work| work.arrivals.as_mut())
+            .for_each(beside);
         let lists = play.market.on_demand.iter_mut().filter(|one| !one.contains('='));
         lists.for_each(|list| *list = folder.join(&*list).to_string_lossy().into_owned());
         let path = path.to_owned();

@@ -19,6 +19,8 @@ struct Setting {
     name: &'static str,
     about: &'static str,
     usual: f64,
+    /// The values that `rebound sim compare --tune` tries.
+    tried: &'static [f64],
 }
 
 impl BaselineView {
@@ -27,6 +29,7 @@ impl BaselineView {
             name: one.name,
             about: one.about,
             usual: one.usual,
+            tried: one.tried,
         };
         BaselineView {
             name: kind.name,
@@ -41,6 +44,7 @@ impl BaselineView {
 pub fn run(ctx: &mut Context) -> Result<Exit, Failure> {
     let all: Vec<BaselineView> = KNOWN.into_iter().map(BaselineView::of).collect();
     ctx.out.many(&all, |out, all| {
+        out.line("These are our models of other systems, and variants of our policy. No code of those systems runs.")?;
         for one in all {
             out.line(&format!("{}: {}", one.name, one.about))?;
             out.line(&format!("  after {}", one.source))?;

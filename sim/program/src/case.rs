@@ -12,17 +12,16 @@ use rebound_console::exit::Failure;
 use rebound_console::policy;
 use rebound_core::policy::{BuyingPolicy, Caps, Mode};
 use rebound_core::types::{MicroUsd, SECOND, Time};
-use rebound_dev::command::PHOTOS_PER_JOB;
 use rebound_dev::command::market::{MarketOptions, OpenedMarket, Source, plain_scenario};
-use rebound_pricer::file;
 use rebound_pricer::pool::is_selected;
+use rebound_pricer::throughput::family;
 use rebound_sim::baseline::Baseline;
-use rebound_sim::play::arrivals::Arrivals;
 use rebound_sim::play::{
-    Cluster, Outcome, Scenario, SimMarket, Timing, Wave, Week, least, load, play, step, whole,
+    Cluster, MarketError, Outage, Outcome, Scenario, SimMarket, Timing, Work, least, play, step, whole,
 };
 use serde::Serialize;
 
+use super::works::{Comes, works};
 use super::{File, PlayArgs};
 
 /// Highest rate at which spot machines may be taken back, in percent of the machines an hour. At this rate, a machine
@@ -89,8 +88,10 @@ pub struct Case {
     /// The time in the market at which the simulation begins.
     pub from: Time,
     source: Source,
-    /// Recorded arrivals of photos; `None` if each seed draws its own.
-    waves: Option<Vec<Wave>>,
+    works: Vec<(Work, Comes)>,
+    outages: Vec<Outage>,
+    /// For some families: their time for a photo, as a multiple of the usual one.
+    families: BTreeMap<String, f64>,
 }
 
 impl Case {
@@ -144,14 +145,8 @@ impl Case {
         if !(0.0..=TAKEN_PERCENT_MAX).contains(&play.taken_percent) {
             return Err(Failure::usage(format!("must be 0 to {TAKEN_PERCENT_MAX}")).at("--taken-percent"));
         }
-        if let Some(Err((field, why))) = play.week.as_ref().map(Week::check) {
-            return Err(Failure::usage(format!("{field} {why}")).at("--week"));
-        }
         if play.families_differ_percent >= 100 {
             return Err(Failure::usage("must be 0 to 99").at("--families-differ-percent"));
-        }
-        if play.visits.is_some() && (play.week.is_some() || play.arrivals.is_some()) {
-            return Err(Failure::usage("replaces [week] and arrivals: keep one of them").at("--visits"));
         }
         let seeds = play.seeds.unwrap_or(SEEDS);
         if seeds == 0 || seeds > SEEDS_MAX {
@@ -183,7 +178,7 @@ impl Case {
         }
         let fastest = types.values().map(|timing| timing.photo).min();
         let fastest = fastest.map_or(timing.photo, |photo| photo.min(timing.photo));
-        if options.deadline <= fastest {
+        if options.deadline <= fastest && play.work.is_empty() {
             let seconds = fastest as f64 / SECOND as f64;
             let why = format!("nothing can be in time: one photo takes {seconds} s; allow more time");
             return Err(Failure::usage(why).at("--deadline"));
@@ -194,19 +189,12 @@ impl Case {
                 notes.push(format!("--pools {pattern}: the market has no such pool"));
             }
         }
-        let until = Time(from.0 + options.length);
-        let came = play
-            .arrivals
-            .as_ref()
-            .map(|path| arrivals(path, play.photos_each, (from, until)));
-        let waves = match came.transpose()? {
-            None => None,
-            Some((waves, more)) => {
-                notes.extend(more);
-                Some(waves)
-            }
-        };
+        let span = (from, Time(from.0 + options.length));
+        let outages = play.outage.iter().map(|outage| outage.outage(&played, span));
         let case = Case {
+            works: works(&play, &played, span, &mut notes)?,
+            outages: outages.collect::<Result<_, _>>()?,
+            families: play.family_times(&played.types(), &mut notes)?,
             name,
             options,
             timing,
@@ -214,7 +202,6 @@ impl Case {
             played: Arc::new(played),
             from,
             source,
-            waves,
             play,
         };
         Ok((case, notes))
@@ -254,19 +241,22 @@ impl Case {
         let own = &self.play.market;
         let drawn = self.source.of_seed(own, &self.options, self.from, seed)?;
         let (from, until) = (self.from, self.until());
-        let visits = self.play.visits;
-        let waves = self
-            .waves
-            .clone()
-            .or(visits.map(|visits| visits.draw(seed, from, until)));
+        let each = self.works.iter().enumerate();
+        let mut waves = Vec::from_iter(each.flat_map(|(at, (_, comes))| comes.draw(at, seed, from, until)));
+        waves.sort_by_key(|wave| wave.at);
         let market = drawn.map_or_else(|| self.played.clone(), Arc::new);
-        let (deadline, photo) = (self.options.deadline, self.timing.photo);
+        let usual = self.options.deadline;
+        // The shortest deadline sets the time step.
+        let deadlines = self.works.iter().map(|(work, _)| work.deadline.unwrap_or(usual));
+        let (deadline, photo) = (deadlines.min().unwrap_or(usual), self.timing.photo);
+        let works = self.works.iter().map(|(work, _)| Work {
+            deadline: work.deadline.or(Some(usual)).filter(|own| *own != deadline),
+            ..work.clone()
+        });
         let mut scenario = Scenario {
-            waves: waves.unwrap_or_else(|| match &self.play.week {
-                Some(week) => week.draw(seed, from, until),
-                None => load::waves(own.load.into(), seed, from, until),
-            }),
-            photos_per_job: visits.map_or(PHOTOS_PER_JOB as u64, |_| 1),
+            waves,
+            works: works.collect(),
+            outages: self.outages.clone(),
             boot: self.timing.boot,
             types: self.types.clone(),
             taken: (self.play.taken_percent * 10_000.0) as u64,
@@ -275,16 +265,18 @@ impl Case {
             watch: tick,
             cluster: Cluster {
                 has_arm64: self.play.arm64,
-                is_unmeasured: self.play.unmeasured,
+                is_unmeasured: !self.play.known_speeds,
                 reads_quotas: self.play.quota_vcpus.is_some(),
                 server_slots: self.play.server_slots.into(),
-                opens_visits: visits.and_then(|visits| Some(u64::from(visits.opened_seconds?) * SECOND)),
                 notices_take: self.play.notices_take()?,
             },
             ..plain_scenario(market, (from, until), deadline, photo, policy.buying.clone())
         };
         scenario.behaviour.quota = self.play.quota_vcpus.unwrap_or(scenario.behaviour.quota);
         scenario.vary_families(self.play.families_differ_percent);
+        scenario.scale_photos(|kind| self.families.get(family(kind)).copied().unwrap_or(1.0));
+        let named = |error: MarketError| Failure::usage(format!("{}: {error}", policy.name)).at("--policies");
+        scenario.playable_policy().map_err(named)?;
         Ok(scenario)
     }
 
@@ -295,14 +287,10 @@ impl Case {
     /// What is wrong with the market.
     pub fn play_varied(&self, policy: &Policy, seed: u64, photo: u64, boot: u64) -> Result<Outcome, Failure> {
         let mut scenario = self.scenario(policy, seed)?;
-        let scaled = |timing: Timing| Timing {
-            photo: timing.photo * photo / 100,
-            boot: (timing.boot.0 * boot / 100, timing.boot.1 * boot / 100),
-        };
-        let usual = scaled(self.timing);
-        (scenario.photo, scenario.boot) = (usual.photo, usual.boot);
-        let types = scenario.types.into_iter();
-        scenario.types = types.map(|(kind, timing)| (kind, scaled(timing))).collect();
+        scenario.scale_photos(|_| photo as f64 / 100.0);
+        for timing in scenario.types.values_mut() {
+            timing.boot = (timing.boot.0 * boot / 100, timing.boot.1 * boot / 100);
+        }
         outcome(&scenario)
     }
 
@@ -372,19 +360,6 @@ fn alone(scenario: &Scenario, policy: &Policy) -> Result<Run, Failure> {
 /// What is wrong with the market.
 pub(super) fn outcome(scenario: &Scenario) -> Result<Outcome, Failure> {
     play(scenario).map_err(|error| Failure::usage(error.to_string()).at("--pools"))
-}
-
-/// Reads from a recording the photos that arrive in the period `span`. For each photo in the file, `each` photos are
-/// played. Also returns notes for people.
-fn arrivals(path: &Path, each: f64, span: (Time, Time)) -> Result<(Vec<Wave>, Vec<String>), Failure> {
-    let name = path.display().to_string();
-    let wrong = |why: String| Failure::usage(why).at("--arrivals");
-    if !(each > 0.0 && each <= 1e6) {
-        return Err(Failure::usage("must be more than 0 and at most 1000000").at("--photos-each"));
-    }
-    let bytes = file::bytes(path).map_err(|error| wrong(error.to_string()))?;
-    let all = Arrivals::read(&name, bytes, each).and_then(|all| all.within(span));
-    all.map_err(|error| wrong(error.to_string()))
 }
 
 /// Loads policies by their names. A policy whose name sets caps, such as `default:caps.instances=20`, keeps them. All

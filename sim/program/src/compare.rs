@@ -9,12 +9,14 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Out, Table, counted, time};
 use rebound_core::types::{MicroUsd, SECOND};
+use rebound_sim::baseline::Baseline;
 use rebound_sim::play::split::Split;
 use rebound_sim::play::{Day, Outcome};
 use rebound_sim::report::Part;
 use serde::Serialize;
 
-use super::{Case, PlayArgs, Run, each_seed, in_parallel, page};
+use super::tune::tuned;
+use super::{Case, PlayArgs, Policy, Run, each_seed, in_parallel, page};
 
 /// Half the width of a 95 % confidence interval of a mean, in standard errors. The first entry is for two values, the
 /// second for three, and so on (Student's t-distribution).
@@ -50,6 +52,10 @@ pub struct CompareArgs {
     /// Do not compute lower bounds on the cost. This saves time, and leaves the columns that begin with × empty
     #[arg(long)]
     pub no_bounds: bool,
+    /// Play each model of another system with its best settings, which a sweep under the first seed finds. Settings in its
+    /// name stay
+    #[arg(long)]
+    pub tune: bool,
 }
 
 /// The results of one policy: means over all seeds that were played, unless a field says otherwise. `unended` is a sum.
@@ -78,6 +84,10 @@ pub struct Line {
     pub p50_age_s: f64,
     pub p95_age_s: f64,
     pub p99_age_s: f64,
+    /// The 95th percentile of the time from a wave's last photo to its last result, for each kind of photos.
+    pub p95_wait_s: Vec<f64>,
+    /// What bytes cost on their way to other regions. `cost_usd` does not include it.
+    pub transfer_usd: f64,
     pub machines: f64,
     /// Maximum number of machines that ran at the same time, under any seed.
     pub machines_most: u64,
@@ -176,6 +186,8 @@ pub struct Comparison {
     /// A hint that machines must be kept ready. It is set if machines that are bought on arrival of photos boot too
     /// late.
     pub hurry: Option<String>,
+    /// What people should know beside the table.
+    pub remarks: Vec<String>,
     pub policies: Vec<Line>,
     pub pairs: Vec<Pair>,
     pub runs: Vec<Run>,
@@ -215,7 +227,11 @@ pub fn run(ctx: &mut Context, args: &CompareArgs) -> Result<Exit, Failure> {
 }
 
 fn compare(case: &Case, args: &CompareArgs) -> Result<Comparison, Failure> {
-    let policies = case.policies()?;
+    let policies = if args.tune {
+        tuned(case, args.threads)?
+    } else {
+        case.policies()?
+    };
     let all = each_seed(case.seeds(), policies.len());
     let runs = in_parallel(&all, args.threads, |(at, seed)| {
         if args.no_bounds {
@@ -245,10 +261,51 @@ fn compare(case: &Case, args: &CompareArgs) -> Result<Comparison, Failure> {
         pools: case.played.spot.len(),
         seeds: case.seeds().count() as u64,
         hurry: spares_hint(case, &of(&policies[0].name)),
+        remarks: remarks(&policies, &runs, args.tune),
         policies: lines.collect(),
         pairs: pairs.collect(),
         runs,
     })
+}
+
+/// Says which policies are models, and for the first seed what the table leaves out.
+pub fn remarks(policies: &[Policy], runs: &[Run], is_tuned: bool) -> Vec<String> {
+    let mut all = Vec::new();
+    if policies
+        .iter()
+        .any(|policy| policy.baseline.as_ref().is_some_and(Baseline::is_foreign))
+    {
+        let settings = if is_tuned {
+            "Each has the best settings that a sweep found."
+        } else {
+            "`rebound sim compare --tune` plays them with their best settings."
+        };
+        all.push(format!(
+            "Other systems are our models of them, not their code. {settings}"
+        ));
+    }
+    for Run {
+        policy,
+        outcome,
+        seed,
+        ..
+    } in runs.iter().take(policies.len())
+    {
+        if outcome.transfer_micro_usd > 0 {
+            let usd = MicroUsd(outcome.transfer_micro_usd).rounded_dollars();
+            all.push(format!(
+                "{policy}, seed {seed}: transfer between regions adds {usd:.4} USD."
+            ));
+        }
+        all.extend(outcome.works.iter().filter(|_| outcome.works.len() > 1).map(|work| {
+            let wait = work.wait_after_wave.p95_us / SECOND;
+            format!(
+                "{policy}, seed {seed}: {} of {} photos of {} for {} are late; 95 % of waves end within {wait} s of their last photo.",
+                work.late_photos, work.photos, work.environment, work.recogniser
+            )
+        }));
+    }
+    all
 }
 
 fn mean(runs: &[&Run], of: impl Fn(&Outcome) -> u64) -> f64 {
@@ -289,6 +346,11 @@ pub fn line(case: &Case, name: &str, runs: &[&Run]) -> Line {
         p50_age_s: mean(runs, |one| one.age.p50_us) / SECOND as f64,
         p95_age_s: mean(runs, |one| one.age.p95_us) / SECOND as f64,
         p99_age_s: mean(runs, |one| one.age.p99_us) / SECOND as f64,
+        p95_wait_s: Vec::from_iter(
+            (0..runs.first().map_or(0, |run| run.outcome.works.len()))
+                .map(|work| mean(runs, |one| one.works[work].wait_after_wave.p95_us) / SECOND as f64),
+        ),
+        transfer_usd: MicroUsd(mean(runs, |one| one.transfer_micro_usd) as u64).rounded_dollars(),
         machines: mean(runs, |one| one.machines),
         machines_most: most(|one| one.machines_most),
         vcpus_most: most(|one| one.vcpus_most),
@@ -455,7 +517,10 @@ fn show(out: &mut Out, all: &Comparison) -> io::Result<()> {
     conclusion(&all.policies)
         .iter()
         .try_for_each(|words| out.line(words))?;
-    all.hurry.iter().try_for_each(|words| out.line(words))?;
+    all.hurry
+        .iter()
+        .chain(&all.remarks)
+        .try_for_each(|words| out.line(words))?;
     for pair in &all.pairs {
         out.line(&difference(pair))?;
         out.line(&format!(

@@ -8,6 +8,7 @@ mod case;
 mod causes;
 mod commitments;
 mod compare;
+mod estimate;
 mod fit;
 mod frontier;
 mod page;
@@ -17,6 +18,8 @@ mod run;
 mod sim;
 mod standby;
 mod sweep;
+mod tune;
+mod works;
 
 use std::process::ExitCode;
 
@@ -58,6 +61,8 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum CostCommand {
+    /// Estimate a month's whole bill on AWS, and the waits, from a number of reps or of photos. Needs no cluster
+    Estimate(estimate::EstimateArgs),
     /// Show whether reservations or a savings plan would pay off, and which. Only --buy buys one
     Commitments(commitments::CommitmentsArgs),
 }
@@ -71,6 +76,7 @@ impl CommandLine for Cli {
 
     fn has_pages(command: &Command) -> bool {
         matches!(command, Command::Sim(command) if command.has_pages())
+            || matches!(command, Command::Cost(CostCommand::Estimate(_)))
     }
 }
 
@@ -82,5 +88,6 @@ fn run(ctx: &mut Context, command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Sim(command) => sim::run(ctx, &command),
         Command::Cost(CostCommand::Commitments(args)) => commitments::run(ctx, &args),
+        Command::Cost(CostCommand::Estimate(args)) => estimate::run(ctx, &args),
     }
 }

@@ -30,7 +30,7 @@ const EXPLAINED: usize = 10;
 /// Name of the baseline that always runs enough machines for the busiest time.
 const PEAK: &str = "peak";
 /// A short description of what each policy does, for HTML pages.
-const POLICY_DESCRIPTIONS: [(&str, &str); 12] = [
+const POLICY_DESCRIPTIONS: [(&str, &str); 13] = [
     (
         "default",
         "buys the cheapest machines that finish photos by their deadline",
@@ -54,6 +54,10 @@ const POLICY_DESCRIPTIONS: [(&str, &str); 12] = [
     (
         "karpenter",
         "starts all pods that the deadline needs at once, and nodes for them",
+    ),
+    (
+        "batch",
+        "asks for the vCPUs of all waiting jobs, and ends idle machines after a while",
     ),
     (
         "spot-hedge",
@@ -100,7 +104,7 @@ pub fn compared(all: &[Comparison]) -> Page {
             counted(one.seeds, "seed")
         )));
         parts.push(one.table());
-        parts.extend(one.hurry.iter().cloned().map(Part::Text));
+        parts.extend(one.hurry.iter().chain(&one.remarks).cloned().map(Part::Text));
         let mark =
             |line: &super::compare::Line| Line::marks(&line.policy, vec![(line.cost_usd, line.late_percent)]);
         parts.push(Part::Chart(frontier(one.policies.iter().map(mark).collect())));

@@ -17,7 +17,7 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::{MicroUsd, Time};
 use rebound_dev::command::market::plain_scenario;
 use rebound_scheduler::drivers::recording::{ENDING, Entries};
-use rebound_sim::play::{Scenario, play};
+use rebound_sim::play::{RECOGNISER, Scenario, play};
 use rebound_sim::replay::Replay;
 use serde::Serialize;
 
@@ -225,7 +225,22 @@ fn costs(
     policies
         .iter_mut()
         .for_each(|(_, policy)| policy.commitments.clone_from(&paid));
-    let one = |(name, policy): (String, BuyingPolicy)| {
+    if policies.iter().any(|(_, policy)| !policy.environments.is_empty()) {
+        ctx.out.note(
+            "The costs leave out the rules for environments: a recording does not say whose photos came.",
+        );
+    }
+    let one = |(name, mut policy): (String, BuyingPolicy)| {
+        // All recorded photos are played as one kind.
+        policy.environments.clear();
+        let scheduled = policy
+            .schedules
+            .iter_mut()
+            .map(|schedule| &mut schedule.recogniser);
+        let named = scheduled.chain(policy.spares.iter_mut().map(|spares| &mut spares.recogniser));
+        named
+            .filter(|name| !name.is_empty())
+            .for_each(|name| *name = RECOGNISER.to_owned());
         let scenario = Scenario {
             waves: replay.waves(),
             types: replay.timings(),

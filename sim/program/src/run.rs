@@ -14,7 +14,7 @@ use rebound_sim::report::Page;
 use serde::Serialize;
 
 use super::causes::{self, Uncapped};
-use super::compare::spares_hint;
+use super::compare::{remarks, spares_hint};
 use super::{Case, PlayArgs, Policy, Run, in_parallel, page};
 
 /// Options of `rebound sim run`: the scenario to play.
@@ -128,7 +128,7 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
         seed,
         waves,
         hurry: spares_hint(&case, &runs.iter().take(1).collect::<Vec<_>>()),
-        sources: case.play.sources(),
+        sources: [case.play.sources(), remarks(&policies, &runs, false)].concat(),
         causes: causes(&runs, uncapped.as_ref(), policies.first()),
         uncapped,
         runs,

@@ -44,7 +44,7 @@ pub enum SimCommand {
     Record(crate::record::RecordArgs),
     /// Make recorded decisions again, compare them with another policy's, and see what the hours would have cost
     Replay(crate::replay::ReplayArgs),
-    /// List the policies of other systems that `run`, `compare` and `sweep` can play: what they do, their sources and
+    /// List our models of other systems that `run`, `compare` and `sweep` can play: what they do, their sources and
     /// settings
     Policies,
 }

@@ -8,7 +8,7 @@ use rebound_core::policy::{BuyingPolicy, Spares};
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_sim::baseline::floor;
 use rebound_sim::play::week::weekday;
-use rebound_sim::play::{RECOGNISER, Scenario, SimMarket, Wave};
+use rebound_sim::play::{Scenario, SimMarket, Wave};
 
 const HOUR: u64 = 3_600 * SECOND;
 const DAY: u64 = 24 * HOUR;
@@ -190,7 +190,7 @@ pub fn options(scenario: &Scenario) -> Vec<StandbyOption> {
     let spares = |photos: u64| StandbyOption {
         name: format!("spares for {photos} photos"),
         spares: Some(Spares {
-            recogniser: RECOGNISER.to_owned(),
+            recogniser: scenario.works[0].recogniser.clone(),
             photos: u32::try_from(photos).unwrap_or(u32::MAX),
             within: scenario.deadline,
             start: START,
@@ -203,7 +203,10 @@ pub fn options(scenario: &Scenario) -> Vec<StandbyOption> {
             _ => format!("{machines} machines {open}"),
         },
         spares: None,
-        floor: Some(open.floor(machines)),
+        floor: Some(Schedule {
+            recogniser: scenario.works[0].recogniser.clone(),
+            ..open.floor(machines)
+        }),
     };
     let stopped: BTreeSet<u64> = [5, 9, 10].map(size).into();
     let stopped = stopped.into_iter().map(spares);
@@ -243,6 +246,7 @@ mod tests {
             at: Time(hour * HOUR),
             photos,
             over: 0,
+            work: 0,
         }
     }
 
@@ -312,7 +316,7 @@ mod tests {
             ..StandbyOption::default()
         };
         option.spares = Some(Spares {
-            recogniser: RECOGNISER.to_owned(),
+            recogniser: "shelf".to_owned(),
             photos: 500,
             within: 60 * SECOND,
             start: START,

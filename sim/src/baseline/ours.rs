@@ -8,7 +8,7 @@ use rebound_core::policy::Schedule;
 use rebound_core::types::SECOND;
 
 use super::round::ScalingRound;
-use super::{BaselineKind, Buyer, Setting};
+use super::{BaselineKind, Buyer, Setting, Settings};
 use crate::play::RECOGNISER;
 
 const HOUR: u64 = 3_600 * SECOND;
@@ -23,6 +23,34 @@ pub const NO_BOOT: BaselineKind = BaselineKind {
     make: |_, _| Box::new(AtOnce),
 };
 
+/// Our policy without some of its rules. It hides from the policy what a rule needs.
+pub const WITHOUT: BaselineKind = BaselineKind {
+    name: "without",
+    about: "our policy without the rules that are set to 1",
+    source: "ablations: they show what each rule is worth",
+    settings: &[
+        rule("running", "learning from photos that are still running"),
+        rule("stragglers", "moving stragglers off large machines"),
+        rule("pacing", "keeping to EC2's rate limit"),
+        rule("stream", "expecting that photos keep coming"),
+        rule("influx", "expecting the next seconds of a burst"),
+        rule("resize", "replacing machines that are too large"),
+        rule("visits", "sizing the fleet for open visits"),
+    ],
+    ours: Some(|_, _| {}),
+    make: |settings, _| Box::new(Without(settings.clone())),
+};
+
+const fn rule(name: &'static str, about: &'static str) -> Setting {
+    Setting {
+        name,
+        about,
+        usual: 0.0,
+        bounds: (0.0, 1.0),
+        tried: &[],
+    }
+}
+
 /// Our policy, but it keeps a minimum number of machines, whatever the load: by default one, all day.
 pub const FLOOR: BaselineKind = BaselineKind {
     name: "floor",
@@ -34,18 +62,21 @@ pub const FLOOR: BaselineKind = BaselineKind {
             about: "how many there are at least",
             usual: 1.0,
             bounds: (0.0, 100_000.0),
+            tried: &[],
         },
         Setting {
             name: "open",
             about: "the hour of the day (UTC) at which they come",
             usual: 0.0,
             bounds: (0.0, 23.0),
+            tried: &[],
         },
         Setting {
             name: "hours",
             about: "duration in hours",
             usual: 24.0,
             bounds: (1.0, 24.0),
+            tried: &[],
         },
     ],
     ours: Some(|settings, scaling| {
@@ -76,12 +107,47 @@ impl Buyer for AtOnce {
     fn decide(&mut self, round: &mut ScalingRound) {
         let now = round.now;
         round.delegate_to_policy(|fleet| {
-            fleet.control.policy.ready = 1;
+            fleet.measured_ready = Some(1);
             for record in fleet.pools.values_mut() {
                 record.ready.clear();
             }
             for unit in &mut fleet.units {
                 unit.ready = now;
+            }
+        });
+    }
+}
+
+struct Without(Settings);
+
+impl Buyer for Without {
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let lacks = |rule| self.0.of(rule) > 0.0;
+        round.delegate_to_policy(|fleet| {
+            if lacks("running") {
+                fleet.needs.iter_mut().for_each(|need| need.slower = 0);
+            }
+            if lacks("stragglers") {
+                let ages = fleet.units.iter_mut().filter_map(|unit| unit.oldest.as_mut());
+                ages.for_each(|(_, running)| *running = 0);
+            }
+            if lacks("pacing") {
+                fleet
+                    .launchable
+                    .values_mut()
+                    .for_each(|machines| *machines = u32::MAX);
+            }
+            if lacks("stream") {
+                fleet.forecasts.clear();
+            }
+            if lacks("influx") {
+                fleet.urgency.soon.clear();
+            }
+            if lacks("resize") {
+                fleet.done.clear();
+            }
+            if lacks("visits") {
+                fleet.visits.clear();
             }
         });
     }

@@ -15,6 +15,7 @@ const SHARE: Setting = Setting {
     about: "the share of the time in which the machines are enough, in percent",
     usual: 99.9,
     bounds: (0.0, 100.0),
+    tried: &[],
 };
 
 /// Keeps the same number of on-demand machines day and night: enough for all but the busiest minutes.
@@ -40,12 +41,14 @@ pub const HOURS: BaselineKind = BaselineKind {
             about: "the hour of the day at which machines come",
             usual: 7.0,
             bounds: (0.0, 23.0),
+            tried: &[],
         },
         Setting {
             name: "close",
             about: "the hour of the day at which they go",
             usual: 19.0,
             bounds: (1.0, 24.0),
+            tried: &[],
         },
     ],
     ours: None,
@@ -57,7 +60,8 @@ pub const HOURS: BaselineKind = BaselineKind {
 
 struct Peak {
     waves: Vec<Wave>,
-    deadline: u64,
+    /// The deadline of each work, in µs.
+    deadlines: Vec<u64>,
     span: (Time, Time),
     share: f64,
     hours: Option<(u64, u64)>,
@@ -69,7 +73,9 @@ impl Peak {
     fn new(settings: &Settings, scenario: &Scenario, hours: Option<(u64, u64)>) -> Peak {
         Peak {
             waves: scenario.waves.clone(),
-            deadline: scenario.deadline,
+            deadlines: (0..scenario.works.len())
+                .map(|work| scenario.deadline_of(work))
+                .collect(),
             span: (scenario.from, scenario.until),
             share: settings.of("share") / 100.0,
             hours,
@@ -91,34 +97,37 @@ impl Peak {
 /// arrive soon after each other) needs slots from its first photo until the deadline of its last one.
 fn needed(
     waves: &[Wave],
-    deadline: u64,
+    deadlines: &[u64],
     (from, until): (Time, Time),
     share: f64,
-    slots: impl Fn(&Wave) -> u64,
+    slots: impl Fn(&Wave) -> f64,
 ) -> u64 {
     let minutes = usize::try_from(until.0.saturating_sub(from.0) / MINUTE + 1).unwrap_or(1);
-    let mut each = vec![0u64; minutes];
+    let mut each = vec![0.0; minutes];
     for wave in waves {
-        let (first, last) = (wave.at.0.saturating_sub(from.0), wave.at.0 + wave.over + deadline);
+        let (first, last) = (
+            wave.at.0.saturating_sub(from.0),
+            wave.at.0 + wave.over + deadlines[wave.work],
+        );
         let last = last.saturating_sub(from.0) / MINUTE;
         for minute in first / MINUTE..=last {
             if let Some(count) = each.get_mut(minute as usize) {
-                *count = count.saturating_add(slots(wave));
+                *count += slots(wave);
             }
         }
     }
-    each.sort_unstable();
+    each.sort_unstable_by(f64::total_cmp);
     let at = (minutes as f64 * share).ceil() as usize;
-    each[at.clamp(1, minutes) - 1]
+    each[at.clamp(1, minutes) - 1].ceil() as u64
 }
 
 impl Buyer for Peak {
     fn decide(&mut self, round: &mut ScalingRound) {
         let offers = round.group(Market::OnDemand);
         if let (None, Some(first)) = (self.slots, offers.first()) {
-            let deadline = self.deadline;
-            let slots = |wave: &Wave| slots_for(wave.photos, first.speed, wave.over + deadline);
-            self.slots = Some(needed(&self.waves, deadline, self.span, self.share, slots));
+            let within = |wave: &Wave| wave.over + self.deadlines[wave.work];
+            let slots = |wave: &Wave| slots_for(wave.photos, round.photo(wave.work, first), within(wave));
+            self.slots = Some(needed(&self.waves, &self.deadlines, self.span, self.share, slots));
         }
         let wanted = if self.is_open(round.now) {
             self.slots.unwrap_or(0)
@@ -139,13 +148,14 @@ mod tests {
             at: Time(at * MINUTE),
             photos,
             over: 0,
+            work: 0,
         };
         // The two waves need 3 and 5 slots. Slots are needed in 18 of the 100 minutes. In 2 of those minutes the waves
         // overlap and need 8 slots together.
         let waves = [wave(10, 3), wave(18, 5)];
         let of = |share| {
             let span = (Time(0), Time(99 * MINUTE));
-            needed(&waves, 9 * MINUTE, span, share, |wave| wave.photos)
+            needed(&waves, &[9 * MINUTE], span, share, |wave| wave.photos as f64)
         };
         assert_eq!((of(1.0), of(0.98), of(0.5)), (8, 5, 0));
     }

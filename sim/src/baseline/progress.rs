@@ -21,12 +21,14 @@ pub const UNIFORM: BaselineKind = BaselineKind {
             about: "seconds that a machine takes to get ready: what going to another one costs",
             usual: 60.0,
             bounds: (0.0, 3_600.0),
+            tried: &[60.0, 90.0, 150.0, 240.0],
         },
         Setting {
             name: DRY_FOR,
             about: "seconds before a pool that had no machine is asked again",
             usual: 30.0,
             bounds: (1.0, 3_600.0),
+            tried: &[],
         },
     ],
     ours: None,
@@ -35,7 +37,8 @@ pub const UNIFORM: BaselineKind = BaselineKind {
 
 struct Progress {
     boot: u64,
-    deadline: u64,
+    /// The deadline of each work, in µs.
+    deadlines: Vec<u64>,
     waves: Vec<Wave>,
     /// The number of waves whose photos are all due by now, and the number of their photos.
     over: (usize, u64),
@@ -52,22 +55,24 @@ struct Pace {
     /// Number of photos to finish per second at an even pace.
     a_second: f64,
     /// Number of slots needed for an even pace.
-    slots: u64,
+    slots: f64,
 }
 
 impl Progress {
     fn new(settings: &Settings, scenario: &Scenario) -> Progress {
         Progress {
             boot: settings.time("boot"),
-            deadline: scenario.deadline,
+            deadlines: (0..scenario.works.len())
+                .map(|work| scenario.deadline_of(work))
+                .collect(),
             waves: scenario.waves.clone(),
             over: (0, 0),
         }
     }
 
-    fn pace(&mut self, now: Time, slots: impl Fn(u64, u64) -> u64) -> Pace {
+    fn pace(&mut self, now: Time, slots: impl Fn(usize, u64, u64) -> f64) -> Pace {
         while let Some(wave) = self.waves.get(self.over.0) {
-            if wave.at.0 + wave.over + self.deadline >= now.0 {
+            if wave.at.0 + wave.over + self.deadlines[wave.work] >= now.0 {
                 break;
             }
             self.over = (self.over.0 + 1, self.over.1 + wave.photos);
@@ -86,11 +91,13 @@ impl Progress {
                 0 => wave.photos,
                 whole => (wave.photos as f64 * over as f64 / whole as f64) as u64,
             };
-            let lasts = over + self.deadline;
+            let lasts = over + self.deadlines[wave.work];
             pace.came += came;
             pace.even += (came as f64 * (passed as f64 / lasts.max(1) as f64).min(1.0)) as u64;
-            pace.a_second += came as f64 * 1e6 / lasts as f64;
-            pace.slots += slots(came, lasts.saturating_sub(self.boot));
+            if passed <= lasts {
+                pace.a_second += came as f64 * 1e6 / lasts as f64;
+                pace.slots += slots(wave.work, came, lasts.saturating_sub(self.boot));
+            }
         }
         pace
     }
@@ -99,11 +106,13 @@ impl Progress {
 impl Buyer for Progress {
     fn decide(&mut self, round: &mut ScalingRound) {
         let (spot, on_demand) = (round.group(Market::Spot), round.group(Market::OnDemand));
-        let Some(speed) = spot.first().or(on_demand.first()).map(|offer| offer.speed) else {
+        let Some(first) = spot.first().or(on_demand.first()) else {
             return;
         };
         let backlog = round.backlog();
-        let pace = self.pace(round.now, |photos, time| slots_for(photos, speed, time));
+        let pace = self.pace(round.now, |work, photos, time| {
+            slots_for(photos, round.photo(work, first), time)
+        });
         if backlog == 0 {
             round.resize_to(&spot, 0);
             return;
@@ -111,7 +120,14 @@ impl Buyer for Progress {
         let ahead = pace.came.saturating_sub(backlog) as f64 - pace.even as f64;
         let change = 2.0 * self.boot as f64 / 1e6 * pace.a_second;
         let there: Vec<&Unit> = round.machines().collect();
-        let missing = pace.slots.saturating_sub(super::round::sum(&there));
+        let (wanted, have) = (
+            (pace.slots.ceil() as u64).clamp(1, backlog),
+            super::round::sum(&there),
+        );
+        let missing = wanted.saturating_sub(have);
+        // In the paper a job's machine ends with the job. So machines go that have nothing left to do.
+        let (idle, there): (Vec<&Unit>, Vec<&Unit>) = there.into_iter().partition(|unit| unit.idle.is_some());
+        round.release(&idle, have.saturating_sub(wanted));
         // Use spot if it is available. If not, use on-demand, but only while fewer photos are finished than at an even
         // pace.
         if !spot.is_empty() {
@@ -143,16 +159,17 @@ mod tests {
             at: Time(at * SECOND),
             photos,
             over: 0,
+            work: 0,
         };
         let mut one = Progress {
             boot: 10 * SECOND,
-            deadline: 100 * SECOND,
+            deadlines: vec![100 * SECOND],
             waves: vec![wave(0, 100), wave(50, 200), wave(500, 7)],
             over: (0, 0),
         };
         let mut at = |seconds: u64| {
-            let pace = one.pace(Time(seconds * SECOND), |photos, _| photos);
-            (pace.came, pace.even, pace.a_second, pace.slots)
+            let pace = one.pace(Time(seconds * SECOND), |_, photos, _| photos as f64);
+            (pace.came, pace.even, pace.a_second, pace.slots as u64)
         };
         assert_eq!(at(25), (100, 25, 1.0, 100));
         assert_eq!(at(100), (300, 200, 3.0, 300));
@@ -164,17 +181,18 @@ mod tests {
     fn only_photos_that_have_come_are_known() {
         let mut one = Progress {
             boot: 10 * SECOND,
-            deadline: 100 * SECOND,
+            deadlines: vec![100 * SECOND],
             waves: vec![Wave {
                 at: Time(0),
                 photos: 600,
                 over: 60 * SECOND,
+                work: 0,
             }],
             over: (0, 0),
         };
         let mut known = |seconds: u64| {
-            let pace = one.pace(Time(seconds * SECOND), |photos, _| photos);
-            (pace.came, pace.slots)
+            let pace = one.pace(Time(seconds * SECOND), |_, photos, _| photos as f64);
+            (pace.came, pace.slots as u64)
         };
         assert_eq!(
             [known(6), known(30), known(90)],

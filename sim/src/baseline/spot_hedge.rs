@@ -4,9 +4,8 @@
 use rebound_core::plan::Unit;
 use rebound_core::types::{Market, Time};
 
-use super::round::{DRY_FOR, ScalingRound, slots_for, sum};
+use super::round::{DRY_FOR, ScalingRound, sum};
 use super::{BaselineKind, Buyer, Setting, Settings};
-use crate::play::Scenario;
 
 /// The baseline SpotHedge. The description of this module explains it.
 pub const SPOT_HEDGE: BaselineKind = BaselineKind {
@@ -20,33 +19,37 @@ pub const SPOT_HEDGE: BaselineKind = BaselineKind {
             about: "machines more on spot than are needed, in percent",
             usual: 20.0,
             bounds: (0.0, 1_000.0),
+            tried: &[0.0],
         },
         Setting {
             name: "latency",
             about: "the share of the deadline in which the backlog shall be done, in percent",
             usual: 50.0,
             bounds: (1.0, 100.0),
+            tried: &[25.0, 50.0],
         },
         Setting {
             name: "down",
             about: "seconds for which fewer machines must be needed before any are released",
             usual: 300.0,
             bounds: (0.0, 7_200.0),
+            tried: &[120.0, 300.0],
         },
         Setting {
             name: DRY_FOR,
             about: "seconds before a zone that had no machine is asked again",
             usual: 300.0,
             bounds: (1.0, 3_600.0),
+            tried: &[],
         },
     ],
     ours: None,
-    make: |settings, scenario| Box::new(SpotHedge::new(settings, scenario)),
+    make: |settings, _| Box::new(SpotHedge::new(settings)),
 };
 
 struct SpotHedge {
     extra: f64,
-    latency: u64,
+    latency: f64,
     down: u64,
     wanted: u64,
     /// The time at which the number of needed slots fell below `wanted`; `None` if it is not below. `wanted` is lowered
@@ -55,10 +58,10 @@ struct SpotHedge {
 }
 
 impl SpotHedge {
-    fn new(settings: &Settings, scenario: &Scenario) -> SpotHedge {
+    fn new(settings: &Settings) -> SpotHedge {
         SpotHedge {
             extra: settings.of("extra") / 100.0,
-            latency: (scenario.deadline as f64 * settings.of("latency") / 100.0) as u64,
+            latency: settings.of("latency") / 100.0,
             down: settings.time("down"),
             wanted: 0,
             fewer: None,
@@ -80,10 +83,10 @@ impl SpotHedge {
 impl Buyer for SpotHedge {
     fn decide(&mut self, round: &mut ScalingRound) {
         let (spot, on_demand) = (round.group(Market::Spot), round.group(Market::OnDemand));
-        let Some(speed) = spot.first().or(on_demand.first()).map(|offer| offer.speed) else {
+        let Some(first) = spot.first().or(on_demand.first()) else {
             return;
         };
-        self.needs(round.now, slots_for(round.backlog(), speed, self.latency));
+        self.needs(round.now, round.slots_needed(first, self.latency));
         let hedged = (self.wanted as f64 * (1.0 + self.extra)).ceil() as u64;
         let of = |market: Market| -> Vec<&Unit> {
             round
@@ -114,7 +117,7 @@ mod tests {
     fn fewer_must_be_needed_for_a_while() {
         let mut one = SpotHedge {
             extra: 0.2,
-            latency: 0,
+            latency: 0.0,
             down: 10,
             wanted: 0,
             fewer: None,

@@ -3,9 +3,8 @@
 
 use rebound_core::types::{Market, Time};
 
-use super::round::{DRY_FOR, ScalingRound, slots_for};
+use super::round::{DRY_FOR, ScalingRound};
 use super::{BaselineKind, Buyer, Setting, Settings};
-use crate::play::Scenario;
 
 const SETTINGS: &[Setting] = &[
     Setting {
@@ -13,42 +12,49 @@ const SETTINGS: &[Setting] = &[
         about: "seconds between two points of the metric: 60, or 10 at high resolution",
         usual: 60.0,
         bounds: (1.0, 300.0),
+        tried: &[10.0],
     },
     Setting {
         name: "out",
         about: "points above the target in a row before machines are added",
         usual: 3.0,
         bounds: (1.0, 100.0),
+        tried: &[1.0],
     },
     Setting {
         name: "in",
         about: "points below nine tenths of the target in a row before machines go",
         usual: 15.0,
         bounds: (1.0, 100.0),
+        tried: &[15.0, 30.0],
     },
     Setting {
         name: "warm",
         about: "seconds after machines were added in which none go",
         usual: 300.0,
         bounds: (0.0, 3_600.0),
+        tried: &[60.0],
     },
     Setting {
         name: "latency",
         about: "the share of the deadline in which a machine shall do its backlog, in percent",
         usual: 50.0,
         bounds: (1.0, 100.0),
+        tried: &[25.0, 50.0],
     },
     Setting {
         name: "floor",
         about: "slots that are always there",
         usual: 0.0,
         bounds: (0.0, 100_000.0),
+        tried: &[],
     },
     Setting {
         name: DRY_FOR,
         about: "seconds before a group that got no machine asks again",
         usual: 60.0,
         bounds: (1.0, 3_600.0),
+        tried: &[],
     },
 ];
 const SOURCE: &str = "Amazon EC2 Auto Scaling User Guide, \"Scaling policy based on Amazon SQS\" and \"Target tracking scaling \
@@ -61,7 +67,7 @@ pub const ON_DEMAND: BaselineKind = BaselineKind {
     source: SOURCE,
     settings: SETTINGS,
     ours: None,
-    make: |settings, scenario| Box::new(Tracking::new(settings, scenario, Market::OnDemand)),
+    make: |settings, _| Box::new(Tracking::new(settings, Market::OnDemand)),
 };
 
 /// The baseline policy that scales spot machines by EC2 Auto Scaling's target tracking.
@@ -71,7 +77,7 @@ pub const SPOT: BaselineKind = BaselineKind {
     source: SOURCE,
     settings: SETTINGS,
     ours: None,
-    make: |settings, scenario| Box::new(Tracking::new(settings, scenario, Market::Spot)),
+    make: |settings, _| Box::new(Tracking::new(settings, Market::Spot)),
 };
 
 struct Tracking {
@@ -79,8 +85,8 @@ struct Tracking {
     period: u64,
     points: (u32, u32),
     warm: u64,
-    /// Time in which a machine should finish its backlog, in µs.
-    latency: u64,
+    /// The share of the deadline in which a machine should finish its backlog.
+    latency: f64,
     /// Minimum number of slots to keep.
     floor: u64,
     /// When the metric's next data point arrives.
@@ -92,13 +98,13 @@ struct Tracking {
 }
 
 impl Tracking {
-    fn new(settings: &Settings, scenario: &Scenario, market: Market) -> Tracking {
+    fn new(settings: &Settings, market: Market) -> Tracking {
         Tracking {
             market,
             period: settings.time("period").max(1),
             points: (settings.of("out") as u32, settings.of("in") as u32),
             warm: settings.time("warm"),
-            latency: (scenario.deadline as f64 * settings.of("latency") / 100.0) as u64,
+            latency: settings.of("latency") / 100.0,
             floor: settings.of("floor") as u64,
             next: Time(0),
             above: 0,
@@ -132,9 +138,8 @@ impl Buyer for Tracking {
         if round.now >= self.next {
             self.next = Time(round.now.0 + self.period);
             let first = round.offers(Market::OnDemand).into_iter().next();
-            let speed = offers.first().or(first.as_ref()).map(|offer| offer.speed);
-            if let Some(speed) = speed {
-                self.point(round.now, slots_for(round.backlog(), speed, self.latency));
+            if let Some(first) = offers.first().or(first.as_ref()) {
+                self.point(round.now, round.slots_needed(first, self.latency));
             }
         }
         round.resize_to(&offers, self.wanted);
@@ -154,7 +159,7 @@ mod tests {
             period: 60 * SECOND,
             points: (3, 15),
             warm: 300 * SECOND,
-            latency: 0,
+            latency: 0.0,
             floor: 0,
             next: Time(0),
             above: 0,

@@ -79,6 +79,7 @@ fn case(photos: u64) -> Case {
             at: at(600),
             photos,
             over: 0,
+            work: 0,
         }],
         together: 12,
         early_us: 0,
@@ -271,6 +272,7 @@ fn what_does_not_fit_a_step_is_rounded_for_the_plan() {
         at: at(610),
         photos: 24,
         over: 30 * SECOND,
+        work: 0,
     }];
     one.pools[0].prices = vec![price(0, 900), price(50, 100), price(70, 200)];
     one.pools[0].room = vec![(at(0), 5), (at(50), 3), (at(110), 9)];

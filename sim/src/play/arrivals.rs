@@ -151,6 +151,7 @@ impl Arrivals {
             at: Time(begin.0 + after),
             photos: *photos,
             over: self.over,
+            work: 0,
         })
     }
 

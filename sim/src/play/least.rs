@@ -12,7 +12,7 @@ use rebound_pricer::tracker::SLOT_MIB;
 
 use super::market::NOTICE;
 use super::run::{DONE_WITHIN, START};
-use super::{MarketError, RECOGNISER, Scenario, SimMarket, market_setup, photo_resources, slots};
+use super::{MarketError, RECOGNISER, Scenario, SimMarket, market_setup, slots};
 use crate::bound::exact::exact;
 use crate::bound::{Bound, Case, PoolCase, bound};
 
@@ -110,11 +110,14 @@ fn case(scenario: &Scenario, late: u64) -> Result<Case, MarketError> {
     if scenario.cluster.server_slots > 0 {
         return Err(MarketError("the bound knows no worker on the server".to_owned()));
     }
+    if scenario.works.len() > 1 {
+        return Err(MarketError("the bound knows only one kind of photos".to_owned()));
+    }
     let catalogue = Catalogue::built_in()?;
     // The bound is for the types that policies may buy.
     let limits = market_setup(scenario)?.limits;
     let mut need = Need::new(RECOGNISER, SLOT_MIB);
-    need.slot.gpus = photo_resources(&catalogue, &scenario.market).gpus;
+    need.slot.gpus = scenario.resources_of(0, &catalogue).gpus;
     let mut allowed = Vec::from_iter(
         scenario
             .market
@@ -140,9 +143,9 @@ fn case(scenario: &Scenario, late: u64) -> Result<Case, MarketError> {
         end,
         pools,
         waves: scenario.waves.clone(),
-        together: scenario.photos_per_job.max(1),
+        together: scenario.job_size(0),
         early_us: scenario.step,
-        deadline_us: scenario.deadline,
+        deadline_us: scenario.deadline_of(0),
         late,
         machines: caps.instances,
         vcpus: caps
@@ -229,7 +232,7 @@ fn pool(scenario: &Scenario, catalogue: &Catalogue, pool: &Pool) -> Result<PoolC
         room: market.capacities.get(pool).cloned().unwrap_or_else(plenty),
         vcpus: facts.vcpu,
         slots,
-        photo_us: timing.photo,
+        photo_us: scenario.photo_of(0, &pool.instance_type),
         // Stopped machines boot in a third of the time that new ones take.
         boot_us: match scenario.policy.spares {
             Some(_) => timing.boot.0 / 3,

@@ -43,6 +43,8 @@ pub struct Wave {
     pub photos: u64,
     /// Time over which the wave's photos arrive evenly, in µs.
     pub over: u64,
+    /// The position of the photos' kind in [`Scenario::works`](super::Scenario::works).
+    pub work: usize,
 }
 
 /// Visits of reps, at random times.
@@ -68,6 +70,7 @@ impl Visits {
             at: Time(rng.within(from.0, until.0)),
             photos: self.photos.get().into(),
             over: u64::from(self.over_seconds) * SECOND,
+            work: 0,
         }));
         all.sort_by_key(|wave| wave.at);
         all
@@ -86,6 +89,7 @@ pub fn waves(load: Load, seed: u64, from: Time, until: Time) -> Vec<Wave> {
                     at: Time(at),
                     photos: rng.scaled(WAVE.0, WAVE.1),
                     over: rng.within(WAVE_OVER.0, WAVE_OVER.1),
+                    work: 0,
                 });
                 at += rng.within(WAVE_GAP.0, WAVE_GAP.1);
             }
@@ -96,6 +100,7 @@ pub fn waves(load: Load, seed: u64, from: Time, until: Time) -> Vec<Wave> {
                 at: Time(from.0 + MINUTE + number * BURST_GAP),
                 photos: BURST,
                 over: number % 2 * MINUTE,
+                work: 0,
             }));
         }
         Load::Steady => {
@@ -104,6 +109,7 @@ pub fn waves(load: Load, seed: u64, from: Time, until: Time) -> Vec<Wave> {
                 at: Time(from.0 + minute * MINUTE),
                 photos: STEADY_A_MINUTE,
                 over: MINUTE,
+                work: 0,
             }));
         }
     }

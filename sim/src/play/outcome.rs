@@ -67,6 +67,21 @@ pub struct Day {
     pub late_photos: u64,
 }
 
+/// What became of one kind of photos. The fields are as in [`Outcome`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct WorkOutcome {
+    /// The photos' recogniser.
+    pub recogniser: String,
+    /// The tenant that sent them.
+    pub environment: String,
+    /// Number of photos.
+    pub photos: u64,
+    /// Number of late photos.
+    pub late_photos: u64,
+    /// Time from a wave's last photo to its last result.
+    pub wait_after_wave: AgePercentiles,
+}
+
 /// The result of a simulation. Amounts are in millionths of USD.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Outcome {
@@ -102,6 +117,8 @@ pub struct Outcome {
     pub on_demand_micro_usd: u64,
     /// Total cost in millionths of USD, as the simulated cluster itself counted it.
     pub ledger_micro_usd: u64,
+    /// What photos and workers' downloads cost on their way to other regions. No other cost here includes it.
+    pub transfer_micro_usd: u64,
     /// The billed requests, if photos come through a queue. No cost here includes them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests: Option<super::Requests>,
@@ -134,6 +151,8 @@ pub struct Outcome {
     pub age: AgePercentiles,
     /// Time from a wave's last photo to its last result. For a visit this is the wait after *Done*.
     pub wait_after_wave: AgePercentiles,
+    /// The results of each kind of photos, in the order of the scenario's works.
+    pub works: Vec<WorkOutcome>,
     /// Time from launch until a machine works: the 90th percentile in the pool with the most machines, in µs. `None` if
     /// no machine worked.
     pub ready_us: Option<u64>,

@@ -21,18 +21,15 @@ use rebound_pricer::tracker::MarketTracker;
 mod idle;
 mod machines;
 mod notices;
+mod outages;
 mod photos;
 mod prices;
 mod samples;
+mod sum_up;
 mod workers;
 
-use super::bill::cost_by;
-use super::split::{bought, days, split};
-use super::worker::SimWorker;
-use super::{
-    AgePercentiles, MarketError, Outcome, RECOGNISER, Scenario, Transport, least, market_setup,
-    photo_resources,
-};
+use super::worker::{Photos, SimWorker};
+use super::{MarketError, Outcome, Scenario, Transport, market_setup};
 use crate::baseline::Buying;
 use crate::cloud::SimCloud;
 use crate::rng::Rng;
@@ -61,7 +58,9 @@ enum SimEvent {
     /// A batch of photos is submitted. For a retry after a rejection, the second field is the time of the first
     /// attempt.
     Submit(Batch, Option<u64>),
-    Visit(Box<VisitCommand>),
+    /// A command about a visit of this work.
+    Visit(usize, Box<VisitCommand>),
+    Outage(usize),
     Prices,
     Capacity(Pool, u32),
     Called(CallId, Box<CloudCall>),
@@ -90,8 +89,10 @@ pub struct Simulation<'a> {
     catalogue: Catalogue,
     /// The baseline that decides instead of the policy.
     buying: Option<Buying>,
-    /// Resources that a photo needs.
-    takes: Resources,
+    /// The scenario's policy, with its recognisers' names.
+    policy: BuyingPolicy,
+    /// Resources that a photo of each work needs.
+    takes: Vec<Resources>,
     queue: BTreeMap<(u64, u64), SimEvent>,
     number: u64,
     inputs: Vec<Input>,
@@ -128,10 +129,10 @@ const AGE_STEP: u64 = 10 * MILLISECOND;
 impl<'a> Simulation<'a> {
     pub fn new(scenario: &'a Scenario) -> Result<Simulation<'a>, MarketError> {
         let begun = scenario.from.0.saturating_sub(START);
-        let mut tracker = MarketTracker::new(market_setup(scenario)?)?;
+        let tracker = MarketTracker::new(market_setup(scenario)?)?;
         let catalogue = Catalogue::built_in()?;
-        let takes = photo_resources(&catalogue, &scenario.market);
-        tracker.register_demand(RECOGNISER, &takes);
+        let takes =
+            Vec::from_iter((0..scenario.works.len()).map(|work| scenario.resources_of(work, &catalogue)));
         let rng = Rng::new(scenario.seed);
         let mut simulation = Simulation {
             scenario,
@@ -141,7 +142,12 @@ impl<'a> Simulation<'a> {
             tracker,
             cloud: SimCloud::new(scenario.behaviour.clone(), rng.branch("cloud")),
             catalogue,
-            buying: scenario.baseline.as_ref().map(|one| one.buyer(scenario)),
+            buying: scenario
+                .baseline
+                .as_ref()
+                .map(|one| one.buyer(scenario))
+                .transpose()?,
+            policy: scenario.playable_policy()?,
             takes,
             queue: BTreeMap::new(),
             number: 0,
@@ -175,17 +181,29 @@ impl<'a> Simulation<'a> {
     fn begin(&mut self) {
         self.outcome.late_by_wave = vec![0; self.scenario.waves.len()];
         self.outcome.requests = self.scenario.cluster.notices_take.map(|_| Default::default());
-        let mut delays = self.rng.branch("notices");
+        let (mut delays, times) = (self.rng.branch("notices"), self.rng.branch("photos").any());
         for (wave, one) in self.scenario.waves.iter().enumerate() {
             self.open += one.photos;
             self.schedule_visit(wave);
-            for (at, count) in batches(one, self.scenario.photos_per_job, self.scenario.step) {
+            for (at, count) in batches(one, self.scenario.job_size(one.work), self.scenario.step) {
                 let delay = self
                     .scenario
                     .cluster
                     .notices_take
                     .map_or(0, |(from, to)| delays.within(from, to));
-                self.at(at + delay, SimEvent::Submit(Batch { wave, count, delay }, None));
+                let seed = times.wrapping_add(self.number);
+                self.at(
+                    at + delay,
+                    SimEvent::Submit(
+                        Batch {
+                            wave,
+                            count,
+                            seed,
+                            delay,
+                        },
+                        None,
+                    ),
+                );
             }
         }
         let (from, until) = (self.begun, self.scenario.until.0 + DONE_WITHIN);
@@ -199,6 +217,9 @@ impl<'a> Simulation<'a> {
         }
         for at in changes {
             self.at(at, SimEvent::Prices);
+        }
+        for (at, outage) in self.scenario.outages.iter().enumerate() {
+            self.at(outage.from.0, SimEvent::Outage(at));
         }
         let capacities = self.scenario.market.capacities.clone();
         for (pool, steps) in capacities {
@@ -242,7 +263,7 @@ impl<'a> Simulation<'a> {
             self.release_spares();
             self.cloud.archive_ended(self.now);
         }
-        Ok(self.sum_up())
+        self.sum_up()
     }
 
     /// Ends the spare machines (those kept stopped for the next burst) once all photos are finished, since no burst
@@ -255,7 +276,7 @@ impl<'a> Simulation<'a> {
         self.released = true;
         self.set_policy(BuyingPolicy {
             spares: None,
-            ..self.scenario.policy.clone()
+            ..self.policy.clone()
         });
     }
 
@@ -319,7 +340,13 @@ impl<'a> Simulation<'a> {
         }
         for (worker, desired) in out.desired {
             if let Some(at) = self.of_worker.get(&worker).copied() {
-                self.workers[at].on_desired(desired, self.now);
+                let photos = |job| {
+                    self.jobs.get(&job).map_or_else(Photos::default, |job| Photos {
+                        work: self.scenario.waves[job.batch.wave].work,
+                        seed: job.batch.seed,
+                    })
+                };
+                self.workers[at].on_desired(desired, self.now, photos);
                 self.run_worker(at);
             }
         }
@@ -342,13 +369,18 @@ impl<'a> Simulation<'a> {
         let has_begun = self.replica.state().meta().cluster != ClusterId::default();
         if !self.policy_set && has_begun && self.replica.status().ready {
             self.policy_set = true;
-            self.set_policy(self.scenario.policy.clone());
+            self.set_policy(self.policy.clone());
             self.start_server_worker();
             self.send_prices();
         }
     }
 
     fn request(&mut self, requester: Requester, request: Request) {
+        self.request_for(0, requester, request);
+    }
+
+    /// Makes a request in the environment of a work.
+    fn request_for(&mut self, work: usize, requester: Requester, request: Request) {
         self.number += 1;
         let id = RequestId(self.number);
         self.requests.insert(id, requester);
@@ -356,7 +388,7 @@ impl<'a> Simulation<'a> {
             is_tenant: false,
             id,
             by: Caller {
-                environment: "default".into(),
+                environment: self.scenario.works[work].environment.clone(),
                 actor: "planner".into(),
                 from: String::new(),
             },
@@ -383,7 +415,8 @@ impl<'a> Simulation<'a> {
                     .jobs
                     .get(job)
                     .and_then(|(_, job)| job.deadline);
-                let deadline = due.map_or(self.scenario.deadline, |due| due.0 - at);
+                let work = self.scenario.waves[batch.wave].work;
+                let deadline = due.map_or(self.scenario.deadline_of(work), |due| due.0 - at);
                 self.jobs.insert(job, Job::new(batch, at, deadline));
             }
             (Some(Requester::Worker(at)), Ok(Answer::Welcome { worker, .. })) => {
@@ -413,7 +446,10 @@ impl<'a> Simulation<'a> {
     fn dispatch(&mut self, what: SimEvent) {
         match what {
             SimEvent::Submit(batch, asked) => self.submit(batch, asked),
-            SimEvent::Visit(command) => self.request(Requester::Operator, command.into_request()),
+            SimEvent::Visit(work, command) => {
+                self.request_for(work, Requester::Operator, command.into_request())
+            }
+            SimEvent::Outage(at) => self.begin_outage(&self.scenario.outages[at]),
             SimEvent::Prices => self.prices(),
             SimEvent::Capacity(pool, room) => self.set_capacity(pool, room),
             SimEvent::Called(id, call) => self.on_call(id, &call),
@@ -465,45 +501,6 @@ impl<'a> Simulation<'a> {
             _ => return,
         }
         self.outcome.machine_events.push((event.at, event.fact));
-    }
-
-    fn sum_up(mut self) -> Outcome {
-        self.count_unended();
-        if let Some(requests) = &mut self.outcome.requests {
-            requests.add(0, self.now - self.last_submit);
-            requests.s3_reads = self.workers.iter().map(|worker| worker.photos_begun).sum();
-        }
-        // Calculate two bills: one with the policy's billing terms, and one that is comparable with the lower bound on
-        // cost.
-        let terms = &self.scenario.policy.billing;
-        let paid = &self.scenario.policy.commitments;
-        let by = |terms| cost_by(terms, paid, &self.cloud, &self.scenario.market, Time(self.now));
-        let (bill, plain) = (by(terms), by(&least::terms(self.scenario)));
-        let ages = self.ages.iter().map(|(age, count)| (age * AGE_STEP, *count));
-        let state = self.replica.state();
-        let books = state.ledger(Time(self.now));
-        let ready = state.pools.iter().max_by_key(|(_, record)| record.started);
-        Outcome {
-            ledger_micro_usd: books.hours.iter().map(|(_, hour)| hour.money).sum(),
-            micro_usd: bill.micro_usd,
-            split: split(&bill, &self.cloud, &self.workers, Time(self.now)),
-            bought: bought(&bill),
-            plain_micro_usd: plain.micro_usd,
-            on_demand_micro_usd: bill.on_demand_micro_usd,
-            machines: bill.lines.len() as u64,
-            interruptions: self.interrupted.len() as u64,
-            ready_us: ready.and_then(|(_, record)| record.ready_p90()),
-            age: AgePercentiles::of(ages.collect()),
-            wait_after_wave: AgePercentiles::of(
-                self.wave_ends
-                    .iter()
-                    .map(|(came, done)| (done.saturating_sub(*came), 1))
-                    .collect(),
-            ),
-            days: days(self.scenario, &bill, &self.outcome.late_by_wave),
-            bill,
-            ..self.outcome
-        }
     }
 }
 

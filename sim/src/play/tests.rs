@@ -13,6 +13,7 @@ mod listed;
 mod nights;
 mod queue;
 mod quota;
+mod real_days;
 mod trickle;
 
 const MINUTE: u64 = 60 * SECOND;
@@ -85,6 +86,8 @@ pub(super) fn scenario(market: SimMarket, waves: Vec<Wave>) -> Scenario {
         seed: 1,
         watch: |_| {},
         cluster: Default::default(),
+        outages: Vec::new(),
+        works: vec![Default::default()],
     }
 }
 
@@ -93,6 +96,7 @@ pub(super) fn wave(photos: u64, over: u64) -> Wave {
         at: Time(BEGIN + HOUR + MINUTE),
         photos,
         over,
+        work: 0,
     }
 }
 
@@ -359,6 +363,7 @@ fn mornings(photos: u64) -> (Vec<Wave>, Time, Time) {
             at: Time(monday + day * DAY + 9 * HOUR),
             photos,
             over: 0,
+            work: 0,
         });
     }
     (waves, Time(monday), Time(monday + 28 * DAY))
@@ -448,6 +453,7 @@ fn a_zone_that_is_gone_in_three_minutes_is_made_up_for_in_a_quarter_of_an_hour()
         at: Time(BEGIN + HOUR + minute * MINUTE),
         photos: 1_800,
         over: MINUTE,
+        work: 0,
     });
     let mut scenario = scenario(played, minutes.collect());
     scenario.deadline = 4 * MINUTE;
@@ -477,6 +483,7 @@ fn machines_with_a_notice_are_left_to_the_cloud_and_are_free_in_their_first_hour
         at: Time(BEGIN + HOUR + minute * MINUTE),
         photos: 1_800,
         over: MINUTE,
+        work: 0,
     });
     let mut scenario = scenario(market(Era::Modern), minutes.collect());
     // Each machine gets two notices an hour on average.

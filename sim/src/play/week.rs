@@ -92,6 +92,7 @@ impl Week {
                     at: Time(at as u64),
                     photos: (photos as u64).max(1),
                     over,
+                    work: 0,
                 };
                 // Leave out waves that do not begin and end within the period.
                 if from <= wave.at && wave.at.0.saturating_add(over) < until.0 {

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Duration;
 
-use rand::Rng as _;
 use rebound_core::command::TaskResults;
 use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::{TURN_ANSWERS, WORKER_HEARTBEAT};
@@ -12,11 +11,12 @@ use rebound_core::records::{Row, RowsBuilder};
 use rebound_core::replica::WorkerMessage;
 use rebound_core::replica::{Desired, DesiredRun};
 use rebound_core::types::*;
+use rebound_pricer::catalogue::Catalogue;
 use rebound_proto::agent::Ewma;
 
 use super::Scenario;
 use super::credits::Credits;
-use crate::rng::Rng;
+use super::work::photo_time;
 
 /// The cluster's response time, as the simulated worker reports it, in µs. The worker adds an allowance for the time in
 /// which it batches results.
@@ -27,13 +27,47 @@ const FETCH: u64 = 50 * MILLISECOND;
 /// agents keep the same margin.
 const HANDS_BACK: u64 = rebound_proto::agent::NOTICE_MARGIN_US;
 
-/// A photo that the worker processes in a slot: end time, job, task, fence, start time.
-type Slot = Reverse<(u64, JobId, u64, Fence, u64)>;
+/// A photo in a slot. The first field sorts them.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Running {
+    ends: u64,
+    job: JobId,
+    task: u64,
+    fence: Fence,
+    began: u64,
+    spec: SpecId,
+    work: usize,
+}
+
+/// What the photos of a job are.
+#[derive(Clone, Copy, Default)]
+pub struct Photos {
+    /// The position of their kind in the scenario's works.
+    pub work: usize,
+    /// The seed from which their times are drawn.
+    pub seed: u64,
+}
 
 /// A run of photos assigned to the worker, and the next photo to start.
 struct AssignedRun {
     run: DesiredRun,
+    photos: Photos,
     next: u64,
+}
+
+/// How a worker reads one kind of photos.
+struct Reader {
+    /// Median time of a photo, in µs.
+    photo: u64,
+    sigma: f64,
+    /// How many fit on the machine at a time.
+    parallel: u32,
+    /// Time to load the model, in µs.
+    load: u64,
+    /// When the model is loaded; `None` until a photo needs it.
+    loaded: Option<u64>,
+    running: u32,
+    begun: u64,
 }
 
 /// A worker in a simulated market. Its times are those of the market's clock, in µs.
@@ -55,30 +89,43 @@ pub struct SimWorker {
     pub worked: u64,
     /// Machine time spent on photos that were aborted, in µs. It is measured in the same way as `worked`.
     pub lost: u64,
-    /// How many photos the worker has begun, and so has fetched.
-    pub photos_begun: u64,
     /// The processor credits of a burstable machine.
     pub credits: Option<Credits>,
     slots: u32,
-    photo: u64,
+    readers: Vec<Reader>,
     /// How long results are collected before they are reported, in µs.
     gather: u64,
     /// How many times faster the market's clock runs than the clock of the cluster.
     rate: u64,
-    rng: Rng,
     runs: Vec<AssignedRun>,
     /// Index of the first run with remaining photos.
     first: usize,
-    running: BinaryHeap<Slot>,
+    running: BinaryHeap<Reverse<Running>>,
     done: Vec<(JobId, Fence, u64, u64, u64)>,
     heartbeat: u64,
-    service: BTreeMap<SpecId, Ewma>,
+    /// For each spec: its work, and the mean time of its photos.
+    service: BTreeMap<SpecId, (usize, Ewma)>,
     taken_at: Option<u64>,
 }
 
 impl SimWorker {
-    /// Creates a worker without a session. `photo` is the median time of a photo in a slot, in µs.
-    pub fn new(machine: InstanceId, slots: u32, photo: u64, scenario: &Scenario, rng: Rng) -> SimWorker {
+    /// Creates a worker without a session, on a machine of the type `kind`.
+    pub fn new(
+        machine: InstanceId,
+        slots: u32,
+        kind: &str,
+        scenario: &Scenario,
+        catalogue: &Catalogue,
+    ) -> SimWorker {
+        let readers = scenario.works.iter().enumerate().map(|(at, work)| Reader {
+            photo: scenario.photo_of(at, kind),
+            sigma: work.sigma,
+            parallel: work.parallel(catalogue, kind).clamp(1, slots),
+            load: work.load,
+            loaded: None,
+            running: 0,
+            begun: 0,
+        });
         SimWorker {
             machine,
             session: None,
@@ -88,13 +135,11 @@ impl SimWorker {
             joined: None,
             worked: 0,
             lost: 0,
-            photos_begun: 0,
             credits: None,
             slots,
-            photo,
+            readers: readers.collect(),
             gather: scenario.step,
             rate: scenario.rate(),
-            rng,
             runs: Vec::new(),
             first: 0,
             running: BinaryHeap::new(),
@@ -105,6 +150,11 @@ impl SimWorker {
         }
     }
 
+    /// How many photos of each work the worker has begun, and so has fetched.
+    pub fn photos_begun(&self) -> impl Iterator<Item = u64> {
+        self.readers.iter().map(|reader| reader.begun)
+    }
+
     /// Starts a session of the worker.
     pub fn welcome(&mut self, worker: WorkerId, now: u64) {
         self.session = Some(worker);
@@ -113,7 +163,7 @@ impl SimWorker {
     }
 
     /// Replaces the worker's assigned runs by the desired set. Runs that stay keep their progress.
-    pub fn on_desired(&mut self, desired: Desired, now: u64) {
+    pub fn on_desired(&mut self, desired: Desired, now: u64, photos: impl Fn(JobId) -> Photos) {
         self.advance(now);
         // Job and fence do not identify a run, so compare the last task as well. The leader may assign several parts of
         // a job under one fence, and it splits a run in two when tasks in its middle have ended.
@@ -126,11 +176,12 @@ impl SimWorker {
             let next = of_run.next().map_or(0, |(_, next)| *next);
             AssignedRun {
                 next: next.max(run.first),
+                photos: photos(run.job),
                 run,
             }
         }));
         for held in &self.runs {
-            self.service.entry(held.run.spec).or_default();
+            self.service.entry(held.run.spec).or_default().0 = held.photos.work;
         }
     }
 
@@ -161,13 +212,13 @@ impl SimWorker {
             self.wake = u64::MAX;
             return says;
         }
-        while self.running.len() < self.slots as usize && self.start_next(now) {}
+        while self.start_next(now) {}
         if !self.done.is_empty() {
             says.extend(self.report());
         }
         if now >= self.heartbeat {
             self.heartbeat = now + WORKER_HEARTBEAT * self.rate;
-            says.push(self.heartbeats());
+            says.push(self.heartbeats(now));
         }
         let leaves = self.taken_at.map_or(u64::MAX, |at| at - HANDS_BACK);
         self.wake = self.reports_at().min(self.heartbeat).min(leaves).max(now + 1);
@@ -177,30 +228,32 @@ impl SimWorker {
     /// Returns the time at which the next photo finishes and its result can be reported. The caller rounds this time up
     /// to a whole time step, so that several results are reported together.
     fn reports_at(&self) -> u64 {
-        self.running.peek().map_or(u64::MAX, |Reverse(soonest)| soonest.0)
+        self.running
+            .peek()
+            .map_or(u64::MAX, |Reverse(soonest)| soonest.ends)
     }
 
     /// Processes photos up to `now`. A slot starts its next photo as soon as the previous one ends.
     fn advance(&mut self, now: u64) {
-        while self.running.peek().is_some_and(|Reverse(one)| one.0 <= now) {
-            let Some(Reverse((ended, job, task, given, began))) = self.running.pop() else {
+        while self.running.peek().is_some_and(|Reverse(one)| one.ends <= now) {
+            let Some(Reverse(photo)) = self.running.pop() else {
                 return;
             };
-            self.worked += (ended - began) / u64::from(self.slots);
-            // All simulated photos are alike, whatever their spec.
-            self.service
-                .values_mut()
-                .for_each(|mean| mean.record(ended - began));
-            self.done.push((job, given, task, began, ended));
-            self.start_next(ended);
+            let (reader, took) = (&mut self.readers[photo.work], photo.ends - photo.began);
+            reader.running -= 1;
+            self.worked += took / u64::from(reader.parallel);
+            self.service.entry(photo.spec).or_default().1.record(took);
+            self.done
+                .push((photo.job, photo.fence, photo.task, photo.began, photo.ends));
+            self.start_next(photo.ends);
         }
     }
 
     /// Ends the worker because its machine ends or stops, or soon will. Its running photos are cut off.
     pub fn kill(&mut self, now: u64) {
         self.over = true;
-        for Reverse((.., began)) in self.running.drain() {
-            self.lost += now.saturating_sub(began) / u64::from(self.slots);
+        for Reverse(photo) in self.running.drain() {
+            self.lost += now.saturating_sub(photo.began) / u64::from(self.readers[photo.work].parallel);
         }
     }
 
@@ -213,30 +266,37 @@ impl SimWorker {
         {
             self.first += 1;
         }
-        if self.first >= self.runs.len() {
+        let has_room = self.running.len() < self.slots as usize;
+        let Some(held) = self.runs.get_mut(self.first).filter(|_| has_room) else {
+            return false;
+        };
+        let reader = &mut self.readers[held.photos.work];
+        if reader.running >= reader.parallel {
             return false;
         }
-        let work = self.draw_duration();
+        let began = now.max(*reader.loaded.get_or_insert(now + reader.load));
+        let work = photo_time(reader.photo, reader.sigma, held.photos.seed, held.next);
         let took = self
             .credits
             .as_mut()
             .map_or(work, |credits| credits.spend(now, work));
         // Do not start a photo that cannot finish before the machine is taken back.
-        if self.taken_at.is_some_and(|at| now + took + HANDS_BACK > at) {
+        if self.taken_at.is_some_and(|at| began + took + HANDS_BACK > at) {
             return false;
         }
-        let held = &mut self.runs[self.first];
-        let (job, fence, task) = (held.run.job, held.run.fence, held.next);
+        self.running.push(Reverse(Running {
+            ends: began + took,
+            job: held.run.job,
+            task: held.next,
+            fence: held.run.fence,
+            began,
+            spec: held.run.spec,
+            work: held.photos.work,
+        }));
         held.next += 1;
-        self.photos_begun += 1;
-        self.running.push(Reverse((now + took, job, task, fence, now)));
+        reader.running += 1;
+        reader.begun += 1;
         true
-    }
-
-    /// Picks a random duration for one photo, in µs, in the same way as the `noop` recogniser of real agents.
-    fn draw_duration(&mut self) -> u64 {
-        let took = rebound_proto::agent::noop_takes(self.photo, || self.rng.draws().random());
-        u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1)
     }
 
     fn report(&mut self) -> Option<WorkerMessage> {
@@ -280,9 +340,16 @@ impl SimWorker {
         })
     }
 
-    fn heartbeats(&self) -> WorkerMessage {
+    fn heartbeats(&self, now: u64) -> WorkerMessage {
+        let mut running: BTreeMap<SpecId, u64> = BTreeMap::new();
+        for Reverse(photo) in &self.running {
+            let oldest = running.entry(photo.spec).or_default();
+            *oldest = (now.saturating_sub(photo.began) / self.rate).max(*oldest);
+        }
+        let specs = || self.service.iter();
+        let parallel = specs().map(|(spec, (work, _))| (*spec, self.readers[*work].parallel));
         let mut cursors = Cursors::default();
-        for held in &self.runs {
+        for held in self.runs.iter().filter(|held| held.next > held.run.first) {
             cursors.record(held.run.job, held.run.fence, held.next);
         }
         WorkerMessage::Heartbeat {
@@ -294,13 +361,11 @@ impl SimWorker {
                 // response time must include the time in which the worker batches results.
                 answer: ANSWER + self.gather / self.rate / TURN_ANSWERS,
                 fetch: FETCH,
-                service: self
-                    .service
-                    .iter()
-                    .map(|(spec, mean)| (*spec, mean.us() / self.rate))
+                service: specs()
+                    .map(|(spec, (_, mean))| (*spec, mean.us() / self.rate))
                     .collect(),
-                running: BTreeMap::new(),
-                parallel: Default::default(),
+                running,
+                parallel: parallel.filter(|(_, parallel)| *parallel != self.slots).collect(),
             },
             cursors,
             at_risk: false,

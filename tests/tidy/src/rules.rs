@@ -91,7 +91,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-sim-program",
-        "api client console core dev ec2 pricer proto scheduler sim world",
+        "api client console core dev ec2 pricer proto scheduler sim text world",
     ),
     (
         "rebound-trials",

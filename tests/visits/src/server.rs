@@ -166,6 +166,12 @@ impl Host for ThisServer {
     fn backups(&self) -> Option<BackupHealth> {
         self.health.summary()
     }
+    fn billed(&self) -> rebound_service::backend::Setup {
+        Default::default()
+    }
+    fn store_region(&self) -> &str {
+        ""
+    }
     fn wall_us(&self) -> u64 {
         self.process.wall_us()
     }

@@ -1,11 +1,11 @@
 //! What a server tells everybody.
 
 use axum::extract::State;
-use serde::Serialize;
-use utoipa::ToSchema;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use crate::{Json, Problem, Routes, Web};
+use crate::{Json, Problem, Query, Routes, Web};
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -13,17 +13,30 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_settings))
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct HealthOptions {
+    /// `true`: succeed only on the leader. A load balancer can then send resumable uploads straight to it.
+    leader: Option<bool>,
+}
+
 /// Whether this server knows a leader; for load balancers.
-#[utoipa::path(get, path = "/healthz", tag = "server", security(()),
+#[utoipa::path(get, path = "/healthz", tag = "server", security(()), params(HealthOptions),
     responses((status = 200, description = "It does.", content_type = "text/plain", body = String)))]
-async fn get_health(State(web): State<Web>) -> Result<&'static str, Problem> {
+async fn get_health(
+    State(web): State<Web>,
+    Query(options): Query<HealthOptions>,
+) -> Result<&'static str, Problem> {
     if *web.is_draining.borrow() {
         return Err(Problem::unavailable("this server is about to stop"));
     }
-    let leader = *web.leader.borrow();
-    leader
-        .map(|_| "ok\n")
-        .ok_or_else(|| Problem::unavailable("this server knows no leader"))
+    match *web.leader.borrow() {
+        None => Err(Problem::unavailable("this server knows no leader")),
+        Some(leader) if options.leader == Some(true) && leader != web.server => {
+            Err(Problem::unavailable("another server leads"))
+        }
+        Some(_) => Ok("ok\n"),
+    }
 }
 
 /// How a phone should shrink a photo before it sends it.

@@ -80,6 +80,10 @@ pub fn fields(policy: &BuyingPolicy) -> Vec<(String, String)> {
         billing,
         minute,
         allow_types,
+        visit_wait,
+        try_share,
+        download_mb,
+        uploads_may_leave,
     } = policy;
     let mut all = Fields::default();
     all.add("mode", format!("{mode:?}").to_lowercase());
@@ -103,6 +107,10 @@ pub fn fields(policy: &BuyingPolicy) -> Vec<(String, String)> {
     all.percent("away_saving_percent", *away_saving);
     all.list("allow_types", allow_types.iter());
     all.list("minute_usd", minute.map(MicroUsd::dollars));
+    all.list("visit_wait", visit_wait.map(exact_duration));
+    all.list("try_percent", try_share.map(|share| f64::from(share) / 10.0));
+    all.list("download_mb", *download_mb);
+    all.add("uploads_may_leave", uploads_may_leave);
     all.list(
         "escape",
         escape.iter().map(|one| format!("{one:?}").to_lowercase()),

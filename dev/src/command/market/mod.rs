@@ -21,7 +21,7 @@ use rebound_scheduler::config::{CloudConfig, Driver, LogConfig, MarketConfig};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-pub use args::{LiveArgs, MarketArgs, MarketOptions, photo};
+pub use args::{LiveArgs, Load, MarketArgs, MarketOptions, photo};
 use distortion::{median_photo_time, own_error, predict_timing_error, simulated_usd};
 pub use scenario::plain_scenario;
 pub use source::{OpenedMarket, Source};

@@ -51,6 +51,7 @@ pub fn describe_ahead(ahead: &AheadReason) -> String {
             "a probe tests whether {} works again",
             super::health::describe_part(part)
         ),
+        AheadReason::Try => "its family was never measured, and may be cheaper".to_owned(),
         AheadReason::Visit => "a visit is open, and its photos will come soon".to_owned(),
         AheadReason::Week { quarter, rate } => {
             let days = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
@@ -192,6 +193,7 @@ pub fn describe_shortage(why: ShortageCause) -> String {
             .to_owned(),
         ShortageCause::AllClosed => "every pool is dry, avoided, banned, or too dear".to_owned(),
         ShortageCause::Capped(Capped::Quota) => "the account's quota of vCPUs is used up".to_owned(),
+        ShortageCause::Capped(Capped::Rate) => "EC2 starts no more than two machines a second".to_owned(),
         ShortageCause::Capped(cap) => format!("the cap {}", cap_name(cap)),
         ShortageCause::Schedule => "a schedule wants other types than those that are to be had".to_owned(),
     }
@@ -257,6 +259,10 @@ pub fn describe_release(why: EndReason, grounds: ReleaseGrounds) -> String {
         }
         ReleaseGrounds::Cap(cap) => format!("{words}: {}", cap_name(cap)),
         ReleaseGrounds::Threshold => "spot is above the threshold there".to_owned(),
+        ReleaseGrounds::Stragglers { photos, running } => format!(
+            "{words}: only {photos} of its slots work, for {} s by now",
+            running / SECOND
+        ),
         ReleaseGrounds::Saves(saved) => format!("{words}: it saves {} USD an hour", MicroUsd(saved).text()),
     }
 }
@@ -371,6 +377,7 @@ pub fn cap_name(cap: Capped) -> &'static str {
         Capped::Environment => "environment.day_usd",
         Capped::Canary => "brakes.canary",
         Capped::Quota => "quota",
+        Capped::Rate => "launch rate",
     }
 }
 

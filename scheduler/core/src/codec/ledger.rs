@@ -16,18 +16,26 @@ use crate::query::{CostView, DecisionsView, PoliciesView};
 use crate::state::fleet::decisions::{Decision, DecisionKind};
 use crate::state::fleet::launches::{ClosureReason, Outcome};
 use crate::state::fleet::machines::Termination;
+use crate::state::fleet::spend::Hour;
 use crate::types::{Index, Market, MicroUsd, Pool, SECOND, Time};
 
 /// The protobuf message of what machines cost.
 pub fn costs(view: &CostView) -> v1::CostsReply {
     let ledger = &view.ledger;
-    let hours = ledger.hours.iter().map(|(hour, one)| v1::CostHour {
-        at_us: hour.saturating_mul(HOUR),
-        micro_usd: one.money,
-        at_most_micro_usd: one.at_most,
-        photos: one.photos,
-        billed_micro_usd: one.billed,
-    });
+    // Uploads alone make no hour of machines.
+    let has_machines =
+        |hour: &Hour| hour.uploaded.photos == 0 || hour.at_most + hour.photos > 0 || hour.billed.is_some();
+    let hours = ledger
+        .hours
+        .iter()
+        .filter(|(_, hour)| has_machines(hour))
+        .map(|(hour, one)| v1::CostHour {
+            at_us: hour.saturating_mul(HOUR),
+            micro_usd: one.money,
+            at_most_micro_usd: one.at_most,
+            photos: one.photos,
+            billed_micro_usd: one.billed,
+        });
     let pools = ledger.pools.iter().map(|(pool, record)| v1::CostPool {
         pool: Some(pool_out(pool)),
         ran_us: record.ran,
@@ -58,6 +66,8 @@ pub fn costs(view: &CostView) -> v1::CostsReply {
         shared_micro_usd: ledger.shared,
         now_us: view.now.0,
         jobs: jobs.collect(),
+        bill: Vec::new(),
+        bill_from_us: view.now.0 - view.period.lasts,
     }
 }
 

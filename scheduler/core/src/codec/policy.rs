@@ -106,6 +106,10 @@ pub fn policy_in(wire: Option<&v1::Policy>) -> Result<BuyingPolicy, CommandError
         },
         minute: wire.minute_micro_usd.map(MicroUsd),
         allow_types: wire.allow_types.clone(),
+        visit_wait: wire.visit_wait_us,
+        try_share: wire.try_permille,
+        download_mb: wire.download_mb,
+        uploads_may_leave: wire.uploads_may_leave,
     })
 }
 
@@ -182,6 +186,10 @@ pub fn policy_out(own: &BuyingPolicy) -> v1::Policy {
         }),
         minute_micro_usd: own.minute.map(|usd| usd.0),
         allow_types: own.allow_types.clone(),
+        visit_wait_us: own.visit_wait,
+        try_permille: own.try_share,
+        download_mb: own.download_mb,
+        uploads_may_leave: own.uploads_may_leave,
     }
 }
 
@@ -343,6 +351,10 @@ mod tests {
             },
             minute: Some(MicroUsd(6)),
             allow_types: vec!["m4.*".into()],
+            visit_wait: Some(7_000_000),
+            try_share: Some(8),
+            download_mb: Some(9),
+            uploads_may_leave: true,
             ..BuyingPolicy::default()
         };
         assert_eq!(policy_in(Some(&policy_out(&own))), Ok(own));

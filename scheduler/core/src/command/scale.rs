@@ -139,6 +139,8 @@ pub enum AheadReason {
     Canary,
     /// The machine tests a part of the cloud that is in doubt. From version [`HEALTH`](crate::version::HEALTH) on.
     Probe(crate::state::Part),
+    /// The machine's family was never measured, and may be cheaper. From version [`REAL_WORK`](crate::version::REAL_WORK) on.
+    Try,
 }
 
 /// One of the caps on machines and money.
@@ -160,11 +162,13 @@ pub enum Capped {
     Environment,
     /// The account's quota of vCPUs. From version [`VCPU_QUOTAS`](crate::version::VCPU_QUOTAS) on.
     Quota,
+    /// The rate at which the cloud starts machines. From version [`REAL_WORK`](crate::version::REAL_WORK) on.
+    Rate,
 }
 
 impl Capped {
     /// All caps.
-    pub const ALL: [Capped; 8] = [
+    pub const ALL: [Capped; 9] = [
         Capped::Schedule,
         Capped::Instances,
         Capped::Vcpus,
@@ -173,6 +177,7 @@ impl Capped {
         Capped::Canary,
         Capped::Environment,
         Capped::Quota,
+        Capped::Rate,
     ];
 }
 
@@ -199,8 +204,7 @@ pub enum NotChosen {
     Region,
     /// It is unknown what it costs to transfer the photos to the pool's region.
     Way,
-    /// The speed of the pool's instance type was never measured. Until it is, the cluster has at most one machine of
-    /// the type.
+    /// The speed of the pool's instance type was never measured. Only decisions of earlier builds have this.
     Unmeasured,
     /// A schedule in force wants other instance types.
     Schedule,
@@ -287,4 +291,7 @@ pub enum ReleaseGrounds {
     Threshold,
     /// Other machines do the machine's work, which saves this many millionths of USD an hour.
     Saves(u64),
+    /// The large machine holds only this many photos, of which one has run for this many µs. They begin again on a small
+    /// one. From version [`REAL_WORK`](crate::version::REAL_WORK) on.
+    Stragglers { photos: u64, running: u64 },
 }

@@ -33,6 +33,8 @@ pub struct Spec {
     pub concurrency: u32,
     /// Set if the recogniser is a pushed version. Only `apply` sets it.
     pub pushed: Option<Pushed>,
+    /// True if the photos are uploads, which `region` keeps. Only `apply` sets it.
+    pub is_upload: bool,
 }
 
 /// The pushed version that runs a spec's photos.

@@ -24,6 +24,8 @@ pub(super) struct StoredSpec {
     concurrency: u32,
     #[serde(default, with = "Added::<16, 8>")]
     pushed: Option<Pushed>,
+    #[serde(default, with = "Added::<16, 35>")]
+    is_upload: bool,
 }
 
 /// Encodes two fields of a spec together: `drop_late` and `minute`. The first two variants are encoded like the `bool`
@@ -55,6 +57,7 @@ impl From<Spec> for StoredSpec {
             parameters: spec.parameters,
             concurrency: spec.concurrency,
             pushed: spec.pushed,
+            is_upload: spec.is_upload,
         }
     }
 }
@@ -78,6 +81,7 @@ impl From<StoredSpec> for Spec {
             parameters: stored.parameters,
             concurrency: stored.concurrency,
             pushed: stored.pushed,
+            is_upload: stored.is_upload,
             minute,
         }
     }

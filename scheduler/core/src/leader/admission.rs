@@ -145,7 +145,7 @@ impl Admission {
         let due = open
             .deadline
             .after_hold(now.at, env.and_then(|env| now.state.holds_until(env)));
-        let spec = env.and_then(|env| now.state.known_spec(env, &open.spec));
+        let spec = env.and_then(|env| now.state.known_spec(env, open));
         let (priority, _) = now.state.visit_terms(env.unwrap_or_default()).resolve(open);
         let class = u8::MAX - priority;
         let key = (class, false, due.unwrap_or(Time(u64::MAX)), JobId(u64::MAX));

@@ -15,6 +15,8 @@ use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{EnvId, JobId, Resources, SpecId, Time, WorkerId};
 
 pub mod fleet;
+mod history;
+mod running;
 pub mod tails;
 mod urgent;
 mod versions;

@@ -64,6 +64,9 @@ pub const LAUNCH_CALLS: (u64, u64) = (12, 1_250);
 /// 1 000 s. This is all that EC2 allows an account, because photos are already waiting for these machines, and other
 /// users of the account rarely make such calls.
 pub const START_CALLS: (u64, u64) = (5, 2_000);
+/// How many machines EC2 starts for an account in a region: at once, and then each second (EC2 developer guide, "Request
+/// throttling").
+pub const MACHINES_RATE: (u64, u64) = (1_000, 2);
 /// Highest rate of launch or start calls, in calls per 1 000 s.
 pub const CALLS_RATE_MAX: u64 = 2_000;
 /// Lowest rate of launch or start calls, however often the cloud throttles, in calls per 1 000 s.
@@ -82,6 +85,8 @@ pub const LIST_SOON: u64 = 5 * SECOND;
 pub const FLEET_TICK: u64 = SECOND;
 /// Shortest time between two decisions of the leader about machines to buy and release, in µs.
 pub const SCALING_ROUND_EVERY: u64 = 100 * MILLISECOND;
+/// The same for each machine, if that is longer. So a large fleet's rounds take no more of the leader than a small one's.
+pub const SCALING_ROUND_EACH: u64 = MILLISECOND / 2;
 
 /// Maximum number of schedules of a buying policy.
 pub const SCHEDULES_MAX: usize = 32;
@@ -107,7 +112,7 @@ pub const PROFILED_MAX: usize = 16;
 /// For how many minutes a leader remembers how many photos arrived and how many ended.
 pub const RECENT_LOAD_MINUTES: usize = 60;
 /// Number of past minutes from which the steady load is computed: it is their median number of photos a minute.
-pub const STEADY_MINUTES: usize = 9;
+pub const STEADY_MINUTES: usize = 5;
 /// For how many weeks the load of each quarter hour of the week is remembered.
 pub const PROFILE_WEEKS: usize = 10;
 /// A leader counts arriving photos by the pair (arrival time, deadline). This is the maximum number of pairs for one

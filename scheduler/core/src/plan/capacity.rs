@@ -11,13 +11,13 @@ use crate::command::{
 };
 use crate::limits::{DRAINS_PER_PLAN_MAX, FLIPS_PER_PLAN_MAX};
 use crate::plan::fleet::Fleet;
-use crate::plan::market::Speed;
 use crate::policy::Mode;
 use crate::types::{Index, Pool, Time};
 
 mod canary;
 mod floor;
 mod headroom;
+mod launches;
 mod min_size;
 mod offers;
 mod overpriced;
@@ -32,7 +32,11 @@ mod shortage;
 mod shortfall;
 mod spares;
 mod spread;
+mod stragglers;
+mod tries;
 mod uncapped;
+mod visits;
+mod way;
 mod worth;
 
 pub use floor::{Types, types};
@@ -45,20 +49,13 @@ pub use uncapped::{Uncapped, uncapped};
 
 /// Why no machine may be bought in a pool now, whatever the photos and caps; `None` if one may be bought. `types`: the
 /// instance types that schedules want.
-pub fn pool_blocker(
-    now: Time,
-    fleet: &Fleet,
-    types: &Types,
-    pool: &Pool,
-    speed: &Speed,
-) -> Option<NotChosen> {
+pub fn pool_blocker(now: Time, fleet: &Fleet, types: &Types, pool: &Pool) -> Option<NotChosen> {
     offers::may_buy(
         now,
         fleet,
         types,
         pool,
         fleet.market.pools.get(pool)?,
-        speed,
         fleet.quota_of(pool),
     )
     .err()
@@ -116,6 +113,9 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         if scale.buy.is_empty() {
             scale.buy.extend(probe::buy(now, fleet, &floors));
         }
+        if scale.buy.is_empty() {
+            scale.buy = tries::buys(now, fleet);
+        }
         for Buy { wanted, reason } in &mut scale.buy {
             if fleet.is_before_11 {
                 reason.capped.take_if(|cap| *cap == Capped::Quota);
@@ -151,6 +151,9 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         }
         if scale.release.is_empty() && shortfalls.is_empty() {
             scale.release = resize::outgrown(now, fleet, &floors);
+        }
+        if scale.release.is_empty() {
+            scale.release = stragglers::releases(now, fleet, &floors);
         }
     }
     scale.release.truncate(DRAINS_PER_PLAN_MAX);

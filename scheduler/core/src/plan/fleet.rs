@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::market::{MarketView, Quote};
+use crate::plan::market::{MarketView, Quote, Speed};
 use crate::plan::quota::{QuotaClass, VcpuQuota};
 use crate::records::Added;
 use crate::state::fleet::buying::Committed;
@@ -72,6 +72,30 @@ pub struct Fleet {
     /// For each name of a pushed recogniser: what its version asks of new machines.
     #[serde(default, with = "Added::<16, 11>")]
     pub versions: BTreeMap<String, VersionNeeds>,
+    /// For each entry of `expected`: the load of its visits, and of others that share its machines.
+    #[serde(default, with = "Added::<16, 23>")]
+    pub visits: Vec<VisitLoad>,
+    /// The machines that were bought in the last day to try their family: when, and of which type.
+    #[serde(default, with = "Added::<16, 24>")]
+    pub tries: Vec<(Time, String)>,
+    /// How many machines the cloud's rate limit lets start now, for each region with recent launches.
+    #[serde(default, with = "Added::<16, 25>")]
+    pub launchable: BTreeMap<String, u32>,
+    /// True if the cluster's version is below [`REAL_WORK`](crate::version::REAL_WORK).
+    #[serde(default, with = "Added::<16, 26>")]
+    pub is_before_16: bool,
+    /// The µs that nine of ten machines of any pool have taken to be ready; `None` until one has joined.
+    #[serde(default, with = "Added::<16, 38>")]
+    pub measured_ready: Option<u64>,
+}
+
+/// The photos of open visits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VisitLoad {
+    /// The rate at which they will probably come, in photos per 10^12 µs.
+    pub rate: u64,
+    /// How many wait for a worker.
+    pub waiting: u64,
 }
 
 /// What a pushed version asks of a new machine.
@@ -81,6 +105,8 @@ pub struct VersionNeeds {
     pub arch: Option<Arch>,
     /// The time to fetch and load it, in µs.
     pub load: u64,
+    /// The size of its files, in bytes.
+    pub bytes: u64,
 }
 
 impl VersionNeeds {
@@ -90,8 +116,7 @@ impl VersionNeeds {
     }
 }
 
-/// An environment expects photos for a recogniser, because reps have opened visits. Their number does not matter: one
-/// machine is kept ready, and the photos get more when they come.
+/// An environment expects photos for a recogniser, because reps have opened visits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expected {
     /// The environment, which pays for a machine that is bought for it.
@@ -134,6 +159,11 @@ pub struct Urgency {
 }
 
 impl Fleet {
+    /// The µs that a machine takes to be ready, in a pool that has no measured time.
+    pub fn ready(&self) -> u64 {
+        self.measured_ready.unwrap_or(self.control.policy.ready)
+    }
+
     /// What a recogniser asks of new machines, beside its resources.
     pub fn version_needs(&self, recogniser: &str) -> VersionNeeds {
         self.versions.get(recogniser).copied().unwrap_or_default()
@@ -185,9 +215,22 @@ pub struct Need {
     /// Number of photos by the deadline of their job ([`Job::deadline`](crate::state::Job::deadline)), earliest first;
     /// photos without a deadline come last.
     pub due: Vec<(Option<Time>, u64)>,
+    /// How much more time the photos take than the market says, in thousandths. It is 0 unless they take over twice as
+    /// long, or have run for so long.
+    #[serde(default, with = "Added::<16, 27>")]
+    pub slower: u64,
+    /// True if the photos are uploads.
+    #[serde(default, with = "Added::<16, 28>")]
+    pub is_upload: bool,
 }
 
 impl Need {
+    /// The speed of these photos in a pool; `None` if it cannot run them.
+    pub fn speed_in(&self, market: &MarketView, pool: &Pool) -> Option<Speed> {
+        let speeds = market.speeds_for(&self.recogniser, Some(&self.resources))?;
+        Some(speeds.get(pool)?.slowed(self.slower))
+    }
+
     /// Number of all photos in `due`.
     pub fn photos(&self) -> u64 {
         self.due.iter().map(|(_, photos)| photos).sum()
@@ -256,15 +299,35 @@ pub struct Unit {
     pub since: Option<Time>,
     /// The machine's price, in millionths of USD an hour; 0 if the cluster did not buy the machine.
     pub price: MicroUsd,
+    /// How many photos the machine reads at a time, for each spec for which that is less than `slots`.
+    #[serde(default, with = "Added::<16, 29>")]
+    pub fewer_slots: BTreeMap<SpecId, u32>,
+    /// The spec of the photo that has run longest, and its time so far in µs. `None` if the machine ends before its
+    /// photos do.
+    #[serde(default, with = "Added::<16, 30>")]
+    pub oldest: Option<(SpecId, u64)>,
 }
 
 impl Unit {
+    /// How many photos of a spec the machine reads at a time.
+    pub fn slots_for(&self, spec: SpecId) -> u32 {
+        self.fewer_slots.get(&spec).copied().unwrap_or(self.slots)
+    }
+
     /// A machine of this pool that will be ready at `ready`, with speeds from the market's data.
     pub fn coming(market: &MarketView, needs: &[Need], pool: &Pool, ready: Time, price: MicroUsd) -> Unit {
+        let slots = slots(market, pool);
+        let own = |need: &Need| Some((need.spec, need.speed_in(market, pool)?.slots));
         Unit {
+            fewer_slots: needs
+                .iter()
+                .filter_map(own)
+                .filter(|(_, own)| *own < slots)
+                .collect(),
+            oldest: None,
             machine: None,
             speeds: by_market(market, needs, pool),
-            slots: slots(market, pool),
+            slots,
             pool: pool.clone(),
             worker: None,
             ready,
@@ -282,7 +345,7 @@ impl Unit {
 /// For each spec that a machine of this pool can run: in how many µs the whole machine does one photo on average, by
 /// the market's data.
 pub(crate) fn by_market(market: &MarketView, needs: &[Need], pool: &Pool) -> BTreeMap<SpecId, u64> {
-    let speed = |need: &Need| Some(market.speeds.get(&need.recogniser)?.get(pool)?.us_per_photo);
+    let speed = |need: &Need| Some(need.speed_in(market, pool)?.us_per_photo);
     needs
         .iter()
         .filter(|need| need.locality.allows(&pool.region))
@@ -298,6 +361,11 @@ pub(crate) fn by_market(market: &MarketView, needs: &[Need], pool: &Pool) -> BTr
 
 /// Slots of a machine of this pool. The market's data has a number for each recogniser, of which the largest counts.
 pub(crate) fn slots(market: &MarketView, pool: &Pool) -> u32 {
-    let of = market.speeds.values().filter_map(|speeds| speeds.get(pool));
+    let others = market.other_speeds.values().flat_map(BTreeMap::values);
+    let of = market
+        .speeds
+        .values()
+        .chain(others)
+        .filter_map(|speeds| speeds.get(pool));
     of.map(|speed| speed.slots).max().unwrap_or(1)
 }

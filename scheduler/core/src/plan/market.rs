@@ -34,14 +34,69 @@ pub struct MarketView {
     /// The regions whose machines get no public address.
     #[serde(default, with = "Added::<11, 6>")]
     pub private_regions: Vec<String>,
+    /// Like `speeds`, for photos that need other resources than the usual ones of their recogniser.
+    #[serde(default, with = "Added::<16, 20>")]
+    pub other_speeds: BTreeMap<String, BTreeMap<Resources, BTreeMap<Pool, Speed>>>,
+    /// For each recogniser: what is still to be learnt of its speeds.
+    #[serde(default, with = "Added::<16, 21>")]
+    pub learning: BTreeMap<String, Learning>,
+    /// Where the servers and their files are.
+    #[serde(default, with = "Added::<16, 22>")]
+    pub home: Home,
+}
+
+/// What is still to be learnt of a recogniser's speeds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Learning {
+    /// True if no machine was measured, so that all speeds are guesses.
+    pub is_guess: bool,
+    /// Families that were never measured and may be cheaper than the best so far, the most promising first.
+    pub promising: Vec<Family>,
+}
+
+/// A family of instance types, such as `c7a`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Family {
+    /// The part of its types' names before the dot.
+    pub name: String,
+    /// Families with the same processor are about equally fast.
+    pub processor: String,
+}
+
+impl Family {
+    /// True if the instance type is of this family.
+    pub fn has(&self, instance_type: &str) -> bool {
+        instance_type.split('.').next() == Some(&self.name)
+    }
+}
+
+/// Where the servers and their files are.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Home {
+    /// The region of the file store, from which workers get uploads and recognisers; empty: unknown.
+    pub region: String,
+    /// The id of this server's zone; empty: unknown.
+    pub zone_id: String,
+    /// True if uploads reach workers through a server, because the file store is no bucket.
+    pub serves_uploads: bool,
 }
 
 impl MarketView {
-    /// The pools that can run a recogniser, in their order. It walks both maps side by side: thousands of lookups would
+    /// The speeds of a recogniser with photos that need these resources; without any, with its usual photos.
+    pub fn speeds_for(&self, recogniser: &str, photo: Option<&Resources>) -> Option<&BTreeMap<Pool, Speed>> {
+        let other = photo.and_then(|photo| self.other_speeds.get(recogniser)?.get(photo));
+        other.or_else(|| self.speeds.get(recogniser))
+    }
+
+    /// The pools of [`Self::speeds_for`], in their order. It walks both maps side by side: thousands of lookups would
     /// take most of a scaling round.
-    pub fn pools_for(&self, recogniser: &str) -> impl Iterator<Item = (&Pool, &Quote, &Speed)> + use<'_> {
+    pub fn pools_for(
+        &self,
+        recogniser: &str,
+        photo: Option<&Resources>,
+    ) -> impl Iterator<Item = (&Pool, &Quote, &Speed)> + use<'_> {
         let mut quotes = self.pools.iter().peekable();
-        let speeds = self.speeds.get(recogniser).into_iter().flatten();
+        let speeds = self.speeds_for(recogniser, photo).into_iter().flatten();
         speeds.filter_map(move |(pool, speed)| {
             loop {
                 match quotes.peek()?.0.cmp(pool) {
@@ -114,8 +169,7 @@ pub struct Speed {
     pub transfer: MicroUsd,
     /// Expected cost of interruptions and failed launches, for a thousand photos.
     pub risk: MicroUsd,
-    /// Maximum number of machines of the type at the same time while its speed is only assumed; `None` if it was
-    /// measured.
+    /// Always `None`. Recordings of earlier builds have a limit here for types that were not measured.
     pub max_machines: Option<u32>,
 }
 
@@ -129,6 +183,25 @@ impl Speed {
                 .saturating_add(self.transfer.0)
                 .saturating_add(self.risk.0),
         )
+    }
+
+    /// The same pool with photos that take `slower` thousandths more time.
+    pub fn slowed(&self, slower: u64) -> Speed {
+        if slower == 0 {
+            return *self;
+        }
+        let more = |value: u64| value.saturating_add(value.saturating_mul(slower) / 1_000);
+        Speed {
+            us_per_photo: more(self.us_per_photo),
+            machine: MicroUsd(more(self.machine.0)),
+            risk: MicroUsd(more(self.risk.0)),
+            ..*self
+        }
+    }
+
+    /// µs that one photo takes in its slot.
+    pub fn in_slot(&self) -> u64 {
+        self.us_per_photo.saturating_mul(self.slots.max(1).into())
     }
 
     /// Photos that the machine does in `us` µs.

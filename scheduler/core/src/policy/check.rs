@@ -69,6 +69,12 @@ impl BuyingPolicy {
         if minutes.flatten().any(|minute| minute > BESIDE_MAX) {
             return no("minute", "is more than a million dollars".to_owned());
         }
+        if !(SECOND..=HOUR).contains(&self.visit_wait()) {
+            return no("visit_wait", "must be from a second to an hour".to_owned());
+        }
+        if self.try_share() > WHOLE {
+            return no("try_percent", "is more than 100 %".to_owned());
+        }
         if self.allow_types.len() > ALLOW_TYPES_MAX {
             return no("allow_types", format!("has more than {ALLOW_TYPES_MAX} patterns"));
         }

@@ -67,6 +67,14 @@ rules! {
     billing: Terms,
     #[serde(with = "crate::records::Added::<11, 1>")]
     allow_types: Vec<String>,
+    #[serde(with = "crate::records::Added::<16, 31>")]
+    visit_wait: Option<u64>,
+    #[serde(with = "crate::records::Added::<16, 32>")]
+    try_share: Option<u32>,
+    #[serde(with = "crate::records::Added::<16, 33>")]
+    download_mb: Option<u32>,
+    #[serde(with = "crate::records::Added::<16, 34>")]
+    uploads_may_leave: bool,
 }
 
 /// The binary encoding of a policy. The first three variants are the form that builds up to cluster version 5 can read:

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Context, Query};
+use super::{Context, Period, Query};
 use crate::reply::CommandError;
 use crate::state::Totals;
+use crate::state::fleet::spend::Uploaded;
 use crate::state::past::Lookup;
 use crate::types::Time;
 use crate::version::SLEEP;
@@ -28,6 +29,24 @@ pub struct Balance {
     pub spares_saved: u64,
     /// The cluster's environments, by name.
     pub environments: BTreeMap<String, Balance>,
+}
+
+impl Balance {
+    /// What has happened since an earlier balance.
+    pub fn since(&self, before: &Balance) -> Period {
+        let more = |of: fn(&Balance) -> u64| of(self).saturating_sub(of(before));
+        Period {
+            lasts: more(|balance| balance.at.0),
+            slept: more(|balance| balance.slept),
+            cost: self.cost.saturating_sub(before.cost),
+            photos: more(|balance| balance.totals.in_time + balance.totals.late),
+            uploaded: Uploaded {
+                photos: more(|balance| balance.totals.uploaded.photos),
+                bytes: more(|balance| balance.totals.uploaded.bytes),
+                kb_hours: more(|balance| balance.totals.uploaded.kb_hours),
+            },
+        }
+    }
 }
 
 /// The cluster's [`Balance`], and the time zone of each environment that has hours. `None` if the cluster runs at a
@@ -77,6 +96,7 @@ impl Query for GetBalance {
             all.totals.failed += own.totals.failed;
             all.totals.rebounds += own.totals.rebounds;
             all.totals.reclaimed += own.totals.reclaimed;
+            all.totals.uploaded += own.totals.uploaded;
             // Names that begin with `_` are the cluster's own.
             if !one.name.starts_with('_') {
                 all.environments.insert(one.name.clone(), own);

@@ -2,8 +2,10 @@
 
 use super::{Context, Query};
 use crate::limits::COSTLIEST_JOBS_MAX;
+use crate::policy::HOUR;
 use crate::reply::CommandError;
 use crate::state::fleet::ledger::Ledger;
+use crate::state::fleet::spend::Uploaded;
 use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::jobs::Job;
 use crate::types::{ClusterId, JobId, Time};
@@ -42,9 +44,27 @@ impl Query for GetCosts {
             photos: job.succeeded,
             cost: job.cost,
         };
+        let ledger = state.ledger(now);
+        let from = Time(ledger.hours.first().map_or(now.0 / HOUR, |(hour, _)| *hour) * HOUR).min(now);
+        let awake = state
+            .outages
+            .uptime(now)
+            .0
+            .saturating_sub(state.outages.uptime(from).0);
+        let mut period = Period {
+            lasts: now.0 - from.0,
+            slept: (now.0 - from.0).saturating_sub(awake),
+            ..Period::default()
+        };
+        for (_, hour) in &ledger.hours {
+            period.cost = period.cost.saturating_add_unsigned(hour.money);
+            period.photos += hour.photos;
+            period.uploaded += hour.uploaded;
+        }
         Ok(CostView {
             cluster: state.meta().cluster.clone(),
-            ledger: state.ledger(now),
+            ledger,
+            period,
             jobs: dearest.into_iter().take(count).map(cost).collect(),
             now,
         })
@@ -62,6 +82,23 @@ pub struct CostView {
     pub jobs: Vec<JobCost>,
     /// The time by the cluster's clock.
     pub now: Time,
+    /// What has happened since the first hour of `ledger` began, or in this hour if it has none.
+    pub period: Period,
+}
+
+/// What the bill of a period depends on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Period {
+    /// Its length in µs.
+    pub lasts: u64,
+    /// The µs for which the servers were off.
+    pub slept: u64,
+    /// What machines cost, in millionths of USD.
+    pub cost: i64,
+    /// Photos that got a result.
+    pub photos: u64,
+    /// Photos that were uploaded.
+    pub uploaded: Uploaded,
 }
 
 /// What one job cost.

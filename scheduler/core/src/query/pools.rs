@@ -43,7 +43,7 @@ impl Query for GetPools {
                 let speed = speeds.get(pool)?;
                 let why = seen
                     .as_ref()
-                    .and_then(|seen| pool_blocker(now, seen, wanted.get(name)?, pool, speed));
+                    .and_then(|seen| pool_blocker(now, seen, wanted.get(name)?, pool));
                 Some((name.clone(), *speed, why))
             });
             let there = state.machines.live().filter(|(_, machine)| machine.pool == *pool);

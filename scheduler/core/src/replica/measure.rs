@@ -37,7 +37,7 @@ impl Replica {
 
     /// Speeds that differ noticeably from the recorded ones, as (recogniser, instance type, µs from one finished photo
     /// of a machine to the next). Only machines whose slots are all busy count: while other slots are empty, a photo
-    /// takes less time, and the machine would look faster than it is.
+    /// takes less time, and the machine would look faster than it is. But any machine gives the first speed of its type.
     fn new_speeds(&mut self) -> Vec<(String, String, u64)> {
         let (state, rate) = (&self.state, self.config.clock_rate);
         let Some(leader) = &mut self.leader else {
@@ -49,14 +49,19 @@ impl Replica {
                 continue;
             };
             let slots = u64::from(worker.join.slots.max(1));
-            let Some(pace) = leader.paces.get(&id).filter(|_| state.runs.held_by(id) >= slots) else {
+            let Some(pace) = leader.paces.get(&id) else {
                 continue;
             };
             for spec in pace.service.keys() {
                 let (Some(record), Some(us)) = (state.specs.get(*spec), pace.service(*spec)) else {
                     continue;
                 };
-                if state.runs.held_by(id) < pace.fills(*spec, worker.join.slots).into() {
+                let key = (record.name().to_owned(), machine.pool.instance_type.clone());
+                let recorded = state.measures.get(&key.0, &key.1).map(|one| one.us_per_photo);
+                let is_full = state.runs.held_by(id) >= pace.fills(*spec, worker.join.slots).into();
+                // A photo that leaves the GPU alone says nothing about it.
+                let fits = (record.resources.gpus > 0) == (worker.join.resources.gpus > 0);
+                if !fits || recorded.is_some() && !is_full {
                     continue;
                 }
                 // A sick machine says nothing about its type.
@@ -65,9 +70,24 @@ impl Replica {
                 {
                     continue;
                 }
-                let us = us.saturating_mul(rate).div_ceil(slots).max(1);
-                let key = (record.name().to_owned(), machine.pool.instance_type.clone());
-                let recorded = state.measures.get(&key.0, &key.1).map(|one| one.us_per_photo);
+                // The record is for the recogniser's usual photos, of which more or fewer may fit.
+                let fitting = |photo| {
+                    Some(
+                        leader
+                            .market
+                            .speeds_for(&key.0, photo)?
+                            .get(&machine.pool)?
+                            .slots
+                            .into(),
+                    )
+                };
+                let (own, usual): (u64, u64) = fitting(Some(&record.resources))
+                    .zip(fitting(None))
+                    .unwrap_or((1, 1));
+                let us = us
+                    .saturating_mul(rate * own)
+                    .div_ceil(slots * usual.max(1))
+                    .max(1);
                 means.insert(key.clone(), leader.speeds.add(key, us, recorded));
             }
         }

@@ -122,7 +122,7 @@ impl Replica {
         };
         let repeated = !open.key.is_empty() && state.keys.get(env, &open.key).is_some();
         if let Some(spec) = state
-            .known_spec(env, &open.spec)
+            .known_spec(env, open)
             .filter(|_| !repeated && !open.photos.is_empty())
         {
             let (job, count) = (JobId(state.id_of(index, entry.at)), open.photos.len());

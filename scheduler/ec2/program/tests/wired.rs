@@ -154,6 +154,8 @@ fn scenario(played: &Arc<SimMarket>, (from, until): (Time, Time)) -> Scenario {
         step: step(deadline, until.0 - from.0),
         seed: 1,
         watch: |_| {},
+        outages: Vec::new(),
+        works: vec![Default::default()],
     }
 }
 

@@ -247,6 +247,7 @@ pass_on! {
 pass_on! {
     v1::galleries_server::Galleries => WorkerFiles;
     ask(GalleryRequest) -> GalleryReply;
+    photo_url(WorkerPhotoRequest) -> PhotoUrlReply;
     {
         async fn put(&self, request: Request<Streaming<v1::PutFileRequest>>) -> Answer<v1::PutFileReply> {
             let (call, messages) = split(request)?;

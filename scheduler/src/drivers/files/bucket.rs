@@ -9,6 +9,7 @@ use rebound_aws::s3::Buckets;
 use rebound_aws::{Access, AwsError};
 use rebound_proto::v1::VersionFileUrlReply;
 use rebound_service::backend::{FileError, Name, Parts, UPLOADS_FOLDER};
+use tokio::sync::OnceCell;
 
 use super::folder::Folder;
 use super::holder::Holder;
@@ -26,6 +27,8 @@ pub(super) struct Bucket {
     prefix: String,
     /// Where a file is verified before it is uploaded.
     folder: Arc<Folder>,
+    /// Set once S3 has told the bucket's region, for which addresses must be signed.
+    located: OnceCell<()>,
 }
 
 impl Bucket {
@@ -37,6 +40,7 @@ impl Bucket {
             name,
             prefix,
             folder: folder.clone(),
+            located: OnceCell::new(),
         })
     }
 
@@ -61,11 +65,9 @@ impl Holder for Bucket {
     }
 
     async fn url(&self, name: &Name) -> Result<Option<VersionFileUrlReply>, FileError> {
-        // This request also learns the bucket's region, for which the address must be signed.
         let key = self.key(name);
-        if !s3(self.buckets.has(&self.name, &key)).await? {
-            return Err(FileError::Missing(name.digest));
-        }
+        let locate = async || s3(self.buckets.has(&self.name, &key)).await.map(drop);
+        self.located.get_or_try_init(locate).await?;
         let signed = s3(self.buckets.url(&self.name, &key)).await?;
         Ok(Some(VersionFileUrlReply {
             url: signed.url,

@@ -88,10 +88,9 @@ async fn pools_have_their_prices_their_history_and_their_place() {
     let on_demand = &market.pools[&on_demand(&pool())];
     assert_eq!(on_demand.price.0, 2_394_000);
     let speeds = &market.speeds["noop"];
-    // No speed has been measured, so the pricer assumes 2 s per photo on one vCPU; this instance type has 40 vCPUs.
-    // Until there is a measurement, the cluster may have only one such machine.
-    assert_eq!(speeds[&pool()].us_per_photo, 50_000);
-    assert_eq!(speeds[&pool()].max_machines, Some(1));
+    // No speed has been measured, so the pricer assumes 4 s per photo on a vCPU of this old processor, and there are 40.
+    assert_eq!(speeds[&pool()].us_per_photo, 100_000);
+    assert!(market.learning["noop"].is_guess);
 }
 
 #[tokio::test]

@@ -5,20 +5,21 @@ use rebound_core::types::JobId;
 use rebound_proto::v1::gallery_request::News;
 use rebound_proto::{UploadUri, v1};
 use rebound_service::ApiError;
-use rebound_service::backend::{Consistency, Name, Origin, Parts};
+use rebound_service::backend::{Consistency, Name, Origin};
 
 use super::kept_file;
 use crate::galleries::unclaimed;
 use crate::pictures::Source;
 use crate::service::ShelfService;
 
-/// The photo with this URI in the environment of the claim. Any server answers, from the entries that it has applied.
+/// The file of the photo with this URI in the environment of the claim. Any server answers, from the entries
+/// that it has applied.
 pub(crate) async fn photo_for_worker(
     service: &ShelfService,
     claim: &v1::Claim,
     uri: &str,
     task: u64,
-) -> Result<Parts, ApiError> {
+) -> Result<Name, ApiError> {
     let named = UploadUri::parse(uri).ok_or_else(|| ApiError::invalid("uri", "names no uploaded photo"))?;
     let environment = service.galleries.environment(claim).await.map_err(unclaimed)?;
     let origin = || Origin::internal(&environment, &claim.worker);
@@ -60,7 +61,7 @@ pub(crate) async fn photo_for_worker(
         }
     }
     let file = kept_file(photo.as_ref(), &named.photo)?;
-    Ok(service.files.get(&Name::of_upload(&environment, file)?).await?)
+    Ok(Name::of_upload(&environment, file)?)
 }
 
 /// Fails unless a learnt picture of the claim's environment is still to be cut from this photo. This server must lead.

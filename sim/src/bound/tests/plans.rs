@@ -110,6 +110,7 @@ impl Plan {
                 at: at(comes),
                 photos: u64::from(pool.slots),
                 over: 0,
+                work: 0,
             });
         }
         (waves, late)

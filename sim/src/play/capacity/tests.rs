@@ -123,6 +123,7 @@ fn machines_are_taken_back_when_a_recording_says_so() {
             at: Time(from.0 + 600 * SECOND),
             over: 1_200 * SECOND,
             photos: 20_000,
+            work: 0,
         }],
         deadline: 900 * SECOND,
         photos_per_job: 12,
@@ -142,6 +143,8 @@ fn machines_are_taken_back_when_a_recording_says_so() {
         seed: 1,
         watch: |_| {},
         cluster: Default::default(),
+        outages: Vec::new(),
+        works: vec![Default::default()],
     };
     let outcome = play(&scenario).expect("known types");
     assert!(outcome.interruptions > 0 && outcome.unended == 0, "{outcome:?}");

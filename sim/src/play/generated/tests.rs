@@ -147,6 +147,7 @@ fn a_generated_modern_market_is_played_to_its_end() {
         at: Time(from.0 + after),
         photos: 3_000,
         over: MINUTE,
+        work: 0,
     });
     let scenario = Scenario {
         from,

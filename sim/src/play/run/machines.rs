@@ -13,6 +13,9 @@ use crate::play::market::NOTICE;
 use crate::play::slots;
 use crate::play::worker::SimWorker;
 
+/// A fleet is large if more machines work.
+const LARGE: usize = 500;
+
 impl Simulation<'_> {
     pub(super) fn on_call(&mut self, id: CallId, call: &CloudCall) {
         let last = self.cloud.instances.keys().next_back().cloned();
@@ -63,6 +66,13 @@ impl Simulation<'_> {
         let never = self.rng.chance(self.scenario.never_join);
         let (from, to) = self.scenario.timing(&pool.instance_type).boot;
         let boots = runs + self.rng.within(from, to);
+        // Each moment with an event takes time in proportion to the fleet. So the boots of a large one share their moments.
+        let (step, is_large) = (self.scenario.step, self.of_machine.len() > LARGE);
+        let boots = if is_large {
+            (boots + step / 2) / step * step
+        } else {
+            boots
+        };
         let dies = self
             .rng
             .branch(&format!("boot of {}", machine.0))
@@ -139,7 +149,7 @@ impl Simulation<'_> {
         self.on_ended(machine);
     }
 
-    fn schedule_reclaim(&mut self, machine: InstanceId, told: u64) {
+    pub(super) fn schedule_reclaim(&mut self, machine: InstanceId, told: u64) {
         let at = told + NOTICE;
         self.at(told, SimEvent::Noticed(machine.clone(), at));
         self.at(at, SimEvent::Taken(machine));
@@ -148,22 +158,21 @@ impl Simulation<'_> {
     pub(super) fn on_boot(&mut self, machine: InstanceId) {
         let live = self.cloud.instances.get(&machine).filter(|one| one.is_on());
         let live = live.filter(|_| !self.of_machine.contains_key(&machine));
-        let of_type = live.and_then(|one| {
-            let kind = &one.pool.instance_type;
-            let (spec, slots) = slots(&self.catalogue, kind)?;
-            Some((
-                slots,
-                self.scenario.timing(kind).photo,
-                Credits::of(&spec, one.runs),
-            ))
-        });
-        let Some((slots, photo, credits)) = of_type else {
+        let Some(instance) = live.filter(|one| !self.is_dark(&one.pool)) else {
             return;
         };
-        let at = self.workers.len();
-        let rng = self.rng.branch(&machine.0);
-        self.workers
-            .push(SimWorker::new(machine.clone(), slots, photo, self.scenario, rng));
+        let kind = &instance.pool.instance_type;
+        let Some((spec, slots)) = slots(&self.catalogue, kind) else {
+            return;
+        };
+        let (at, credits) = (self.workers.len(), Credits::of(&spec, instance.runs));
+        self.workers.push(SimWorker::new(
+            machine.clone(),
+            slots,
+            kind,
+            self.scenario,
+            &self.catalogue,
+        ));
         self.workers[at].credits = credits;
         self.of_machine.insert(machine, at);
         self.join_worker(at);
@@ -200,17 +209,21 @@ impl Simulation<'_> {
             return;
         };
         self.end_notice(machine);
-        let Some(sim_worker) = self.of_machine.remove(machine) else {
-            return;
-        };
         if taken {
+            self.silence(machine);
+        } else if let Some(sim_worker) = self.of_machine.remove(machine) {
+            self.remove_worker(sim_worker);
+        }
+    }
+
+    /// Ends a machine's worker without a word to the cluster.
+    pub(super) fn silence(&mut self, machine: &InstanceId) {
+        if let Some(sim_worker) = self.of_machine.remove(machine) {
             self.workers[sim_worker].kill(self.now);
             if let Some(worker) = self.workers[sim_worker].session {
                 self.of_worker.remove(&worker);
             }
-            return;
         }
-        self.remove_worker(sim_worker);
     }
 
     /// Ends a worker and reports to the cluster that it leaves.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use rebound_core::command::{Deadline, Open, Spec};
-use rebound_core::limits::APPEND_PHOTOS_MAX;
+use rebound_core::limits::{APPEND_PHOTOS_MAX, PRIORITY_DEFAULT, VISIT_PRIORITY};
 use rebound_core::replica::Request;
-use rebound_core::state::visits::{OpenVisit, VisitCommand};
+use rebound_core::state::visits::{ID_LABEL, OpenVisit, VISIT_LABEL, VisitCommand};
 use rebound_core::types::*;
 
 use super::{AGE_STEP, PRICES_EVERY, Requester, SimEvent, Simulation};
-use crate::play::{RECOGNISER, Wave};
+use crate::play::Wave;
 
 /// Maximum number of photos in one submission.
 const SUBMIT_MAX: u64 = APPEND_PHOTOS_MAX as u64;
@@ -21,13 +21,15 @@ const SUBMIT_MAX: u64 = APPEND_PHOTOS_MAX as u64;
 pub(super) struct Batch {
     pub wave: usize,
     pub count: u64,
+    /// The seed from which the photos' times are drawn.
+    pub seed: u64,
     /// How long the photos lay in S3 before their notice came, in µs. The cluster does not know, but people wait for it.
     pub delay: u64,
 }
 
 /// A submitted batch, which is a single job for the cluster.
 pub(super) struct Job {
-    batch: Batch,
+    pub(super) batch: Batch,
     pub(super) at: u64,
     due: u64,
     pub(super) left: u64,
@@ -53,20 +55,24 @@ impl Job {
 impl Simulation<'_> {
     /// Opens a visit before the wave and closes it afterwards, if the scenario has visits.
     pub(super) fn schedule_visit(&mut self, wave: usize) {
-        let Some(ahead) = self.scenario.cluster.opens_visits else {
+        let work = self.scenario.waves[wave].work;
+        let Some(ahead) = self.scenario.works[work].opens_visits else {
             return;
         };
-        let (Wave { at, over, .. }, id) = (self.scenario.waves[wave], format!("v{wave}"));
+        let (Wave { at, over, .. }, id) = (self.scenario.waves[wave], visit_id(wave));
         let open = OpenVisit {
             id: id.clone(),
             name: id.clone(),
             idle: rebound_core::limits::VISIT_IDLE_MAX,
-            recogniser: RECOGNISER.into(),
+            recogniser: self.scenario.works[work].recogniser.clone(),
             ..OpenVisit::default()
         };
         let opened = at.0.saturating_sub(ahead).max(self.scenario.from.0);
-        self.at(opened, SimEvent::Visit(Box::new(VisitCommand::Open(open))));
-        self.at(at.0 + over, SimEvent::Visit(Box::new(VisitCommand::Close { id })));
+        self.at(opened, SimEvent::Visit(work, Box::new(VisitCommand::Open(open))));
+        self.at(
+            at.0 + over,
+            SimEvent::Visit(work, Box::new(VisitCommand::Close { id })),
+        );
     }
 
     pub(super) fn submit(&mut self, batch: Batch, asked: Option<u64>) {
@@ -75,10 +81,16 @@ impl Simulation<'_> {
             self.send_prices();
         }
         let asked_at = asked.unwrap_or(self.now);
-        let due = Time(asked_at + self.scenario.deadline);
+        let at = self.scenario.waves[batch.wave].work;
+        let (work, due) = (
+            &self.scenario.works[at],
+            Time(asked_at + self.scenario.deadline_of(at)),
+        );
+        let labels = [VISIT_LABEL, ID_LABEL].map(|key| (key.to_owned(), visit_id(batch.wave)));
         let photos = std::iter::repeat_n("p", batch.count as usize).collect();
         let open = Open {
-            priority: 50,
+            priority: work.opens_visits.map_or(PRIORITY_DEFAULT, |_| VISIT_PRIORITY),
+            labels: work.opens_visits.map_or_else(Vec::new, |_| labels.into()),
             // If a rejected batch is submitted again after its deadline, it gets no deadline. The cluster then
             // processes it after all photos that have one.
             deadline: if due.0 > self.now {
@@ -87,8 +99,9 @@ impl Simulation<'_> {
                 Deadline::None
             },
             spec: Spec {
-                recogniser: RECOGNISER.into(),
-                resources: self.takes,
+                recogniser: work.recogniser.clone(),
+                resources: self.takes[at],
+                region: work.region.clone(),
                 ..Spec::default()
             },
             photos,
@@ -103,9 +116,13 @@ impl Simulation<'_> {
             }
             self.last_submit = self.now;
             self.outcome.photos += batch.count;
-            self.outcome.jobs += batch.count.div_ceil(self.scenario.photos_per_job.max(1));
+            self.outcome.jobs += batch.count.div_ceil(self.scenario.job_size(at));
         }
-        self.request(Requester::Submit(batch, asked_at), Request::Open(Box::new(open)));
+        self.request_for(
+            at,
+            Requester::Submit(batch, asked_at),
+            Request::Open(Box::new(open)),
+        );
     }
 
     pub(super) fn recorded(&mut self, job: JobId, first: u64, count: u64) {
@@ -116,7 +133,7 @@ impl Simulation<'_> {
         self.wave_ends[one.batch.wave].1 = self.now;
         *self.ages.entry(age.div_ceil(AGE_STEP)).or_default() += count;
         if self.now > one.due {
-            let visit = self.scenario.photos_per_job.max(1);
+            let visit = self.scenario.job_size(self.scenario.waves[one.batch.wave].work);
             one.late += count;
             one.late_visits
                 .extend(first / visit..=(first + count - 1) / visit);
@@ -133,12 +150,12 @@ impl Simulation<'_> {
 
     /// Counts photos that have no result at the end as late, whether or not the cluster accepted their batch.
     pub(super) fn count_unended(&mut self) {
-        let visit = self.scenario.photos_per_job.max(1);
+        let size = |batch: &Batch| self.scenario.job_size(self.scenario.waves[batch.wave].work);
         for job in self.jobs.values() {
             self.outcome.unended += job.left;
             self.outcome.late_by_wave[job.batch.wave] += job.left;
             self.outcome.late_photos += job.late + job.left;
-            self.outcome.late_jobs += (job.late_visits.len() as u64).max(job.left.div_ceil(visit));
+            self.outcome.late_jobs += (job.late_visits.len() as u64).max(job.left.div_ceil(size(&job.batch)));
         }
         let refused = self.queue.values().filter_map(|what| match what {
             SimEvent::Submit(batch, Some(_)) => Some(batch),
@@ -152,9 +169,13 @@ impl Simulation<'_> {
             self.outcome.unended += batch.count;
             self.outcome.late_by_wave[batch.wave] += batch.count;
             self.outcome.late_photos += batch.count;
-            self.outcome.late_jobs += batch.count.div_ceil(visit);
+            self.outcome.late_jobs += batch.count.div_ceil(size(batch));
         }
     }
+}
+
+fn visit_id(wave: usize) -> String {
+    format!("v{wave}")
 }
 
 /// Divides a wave into batches: photos that arrive within a time step, in whole visits of `per_visit` photos. Returns
@@ -188,6 +209,7 @@ mod tests {
             wave: 0,
             count: 100,
             delay: 0,
+            seed: 0,
         };
         // One batch of 100 photos was rejected and waits for its retry. A second batch is submitted but not answered
         // yet.

@@ -68,7 +68,11 @@ impl<'a> Simulation<'a> {
         }
         self.prices_sent_at = self.now;
         self.tracker.ingest(&told, now);
-        let learnt = Experience::of(self.replica.state(), Vec::new());
+        let names = self.scenario.works.iter().map(|work| work.recogniser.clone());
+        let learnt = Experience::of(
+            self.replica.state(),
+            names.zip(self.takes.iter().copied()).collect(),
+        );
         self.tracker.ingest_experience(&learnt, now);
         let mut market = self.tracker.market(now);
         if self.scenario.cluster.reads_quotas {

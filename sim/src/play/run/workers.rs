@@ -4,7 +4,7 @@ use rebound_core::command::Join;
 use rebound_core::replica::{Input, Request};
 use rebound_core::types::*;
 
-use super::super::{RECOGNISER, SERVER_TYPE, slots};
+use super::super::{SERVER_TYPE, slots};
 use super::{Requester, SimEvent, SimWorker, Simulation};
 
 /// The name of the worker on the server.
@@ -13,14 +13,16 @@ const SERVER: &str = "server";
 impl<'a> Simulation<'a> {
     /// Starts the worker on the server, if there is one.
     pub(super) fn start_server_worker(&mut self) {
-        let (slots, photo) = (
-            self.scenario.cluster.server_slots,
-            self.scenario.timing(SERVER_TYPE).photo,
-        );
+        let slots = self.scenario.cluster.server_slots;
         if slots > 0 {
-            let (name, rng) = (InstanceId(SERVER.to_owned()), self.rng.branch(SERVER));
-            self.workers
-                .push(SimWorker::new(name, slots, photo, self.scenario, rng));
+            let name = InstanceId(SERVER.to_owned());
+            self.workers.push(SimWorker::new(
+                name,
+                slots,
+                SERVER_TYPE,
+                self.scenario,
+                &self.catalogue,
+            ));
             self.join_worker(self.workers.len() - 1);
         }
     }
@@ -37,6 +39,8 @@ impl<'a> Simulation<'a> {
             _ => None,
         };
         let Some((facts, slots)) = size else { return };
+        let names =
+            std::collections::BTreeSet::from_iter(self.scenario.works.iter().map(|work| &work.recogniser));
         let join = Join {
             name: worker.machine.0.clone(),
             nonce: at as u64 + 1,
@@ -47,12 +51,12 @@ impl<'a> Simulation<'a> {
                 gpus: facts.gpus,
             },
             pool: instance.map(|one| one.pool.clone()).unwrap_or_default(),
-            recognisers: vec![Recogniser {
-                name: RECOGNISER.into(),
+            recognisers: Vec::from_iter(names.into_iter().map(|name| Recogniser {
+                name: name.clone(),
                 digest: Vec::new(),
                 concurrency: 0,
                 resources: Default::default(),
-            }],
+            })),
             version: "play".into(),
             up: instance.map_or(0, |one| self.now.saturating_sub(one.runs)),
             platform: None,

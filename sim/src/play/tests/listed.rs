@@ -4,12 +4,12 @@ use rebound_pricer::feed;
 
 use super::*;
 
-const FAMILIES: [&str; 12] = [
+pub(super) const FAMILIES: [&str; 12] = [
     "c5", "c5a", "c6a", "c6i", "c7i", "m5", "m5a", "m6a", "m6i", "r5", "r6a", "r6i",
 ];
 
 /// Four sizes of each family. A vCPU costs the same in all sizes, and more from family to family.
-fn of_families(families: &[&str], waves: Vec<Wave>) -> Scenario {
+pub(super) fn of_families(families: &[&str], waves: Vec<Wave>) -> Scenario {
     let mut prices = "instance_type,region,usd_per_hour\n".to_owned();
     let mut advisor =
         "instance_type,region,savings_pct,interruption_band\nzz9.large,eu-west-1,-62,0\n".to_owned();
@@ -40,6 +40,7 @@ fn every_ten_minutes(photos: u64, over: u64) -> Vec<Wave> {
         at: Time(BEGIN + HOUR + (2 + 10 * number) * MINUTE),
         photos,
         over,
+        work: 0,
     };
     (0..6).map(one).collect()
 }
@@ -59,8 +60,13 @@ fn a_new_cluster_finds_the_fast_family_and_does_not_try_all() {
     }
     scenario.cluster.is_unmeasured = true;
     let outcome = play(&scenario).unwrap();
-    let last = &outcome.bill.lines.last().unwrap().pool;
-    assert!(last.starts_with("c6a."), "{:?}", outcome.bought);
+    // The smallest machines may be tries.
+    let last = outcome
+        .bill
+        .lines
+        .iter()
+        .rfind(|line| !line.pool.contains(".large"));
+    assert!(last.unwrap().pool.starts_with("c6a."), "{:?}", outcome.bought);
     assert!(
         !outcome.bought.keys().any(|pool| pool.starts_with('r')),
         "{:?}",
@@ -120,7 +126,7 @@ fn a_burstable_machine_works_at_its_baseline() {
 fn the_servers_worker_does_single_visits_and_bursts_still_get_machines() {
     let mut scenario = of_families(&FAMILIES[..1], every_ten_minutes(12, 0));
     let cold = play(&scenario).unwrap().wait_after_wave.p50_us;
-    scenario.cluster.opens_visits = Some(MINUTE);
+    scenario.works[0].opens_visits = Some(MINUTE);
     let announced = play(&scenario).unwrap().wait_after_wave.p50_us;
     assert!(announced + 30 * SECOND < cold, "{announced} {cold}");
     scenario.cluster.server_slots = 1;

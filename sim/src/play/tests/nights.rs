@@ -20,6 +20,7 @@ fn machines_of_a_schedule_are_ready_when_it_begins() {
         at: Time(comes),
         photos: 100,
         over: 0,
+        work: 0,
     };
     let mut scenario = scenario(played, vec![wave]);
     (scenario.from, scenario.until) = (Time(begins), Time(comes + MINUTE));

@@ -51,6 +51,7 @@ fn a_steady_trickle_after_a_burst_ends_on_a_small_machine() {
         at: Time(BEGIN + HOUR + half * MINUTE / 2),
         photos: 12,
         over: 0,
+        work: 0,
     });
     let alone = plays(vec![burst]);
     let both = plays([burst].into_iter().chain(visits).collect());
@@ -92,6 +93,7 @@ fn visits_alone_never_start_a_large_machine() {
         at: Time(BEGIN + HOUR + half * MINUTE / 2),
         photos: 12,
         over: 0,
+        work: 0,
     });
     let outcome = plays(visits.collect());
     let large = outcome.bill.lines.iter().filter(|line| line.pool.contains(LARGE));

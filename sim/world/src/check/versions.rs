@@ -1,6 +1,8 @@
 //! Checks invariant O1: no server proposes a command that is newer than the version at which the cluster runs.
 
-use rebound_core::command::{Buy, Capped, Command, Entry, NotChosen, Scale, ShortageCause};
+use rebound_core::command::{
+    AheadReason, Buy, Capped, Command, Entry, NotChosen, ReleaseGrounds, Scale, ShortageCause,
+};
 use rebound_core::state::access::{Purpose, Role};
 use rebound_core::state::visits::VisitCommand;
 
@@ -12,6 +14,17 @@ fn names_quota(scale: &Scale) -> bool {
     why == Some(ShortageCause::Capped(Capped::Quota)) || scale.buy.iter().any(names)
 }
 
+fn is_for_real_work(scale: &Scale) -> bool {
+    let names = |Buy { reason, .. }: &Buy| {
+        reason.ahead == Some(AheadReason::Try) || reason.capped == Some(Capped::Rate)
+    };
+    let why = scale.shortage.flatten().map(|shortage| shortage.why);
+    let mut grounds = scale.release.iter().map(|release| release.grounds);
+    why == Some(ShortageCause::Capped(Capped::Rate))
+        || scale.buy.iter().any(names)
+        || grounds.any(|grounds| matches!(grounds, ReleaseGrounds::Stragglers { .. }))
+}
+
 /// The cluster version that introduced a command. The core has a list of its own; this one is separate, so that a
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
@@ -20,6 +33,7 @@ fn brought_by(command: &Command) -> u16 {
         Command::Open(open) if !open.spec.parameters.is_empty() => 16,
         Command::WorkerJoined(join) if join.platform.is_some() => 16,
         Command::RecordResults { results, .. } if results.iter().any(|run| run.version.is_some()) => 16,
+        Command::Scale(scale) if is_for_real_work(scale) => 16,
         Command::Health(_) => 15,
         Command::Scale(scale) if names_quota(scale) => 11,
         Command::SetPolicy { policy, .. } if policy.has_minutes() => 6,

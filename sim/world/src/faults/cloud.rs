@@ -100,6 +100,7 @@ impl Cloud {
             lag: some(MILLISECOND, SECOND),
             capacity: some(1, 4) as u32 + 1,
             quota: 2 * some(4, 40) as u32 + 8,
+            fills_in_order: false,
         };
         let boot = rng.scaled(3 * SECOND, 90 * SECOND);
         let mut own = rng.branch("more");
@@ -163,7 +164,9 @@ impl Cloud {
 
 impl fmt::Display for Cloud {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Behaviour { lag, capacity, quota } = self.behaviour;
+        let Behaviour {
+            lag, capacity, quota, ..
+        } = self.behaviour;
         write!(
             f,
             "photos take {} times as long; buys at most {} machines and {} vCPUs{} to be done within {}{}, {} at least by a schedule, caps halved each {}{}; \

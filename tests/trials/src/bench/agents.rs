@@ -1,5 +1,6 @@
 //! `rebound bench agents`: measures how soon a new agent completes its first photo, and how soon many agents are
-//! connected to the next leader after the leader is killed. All connections use TLS. Start with [`run`].
+//! connected to the next leader after the leader is killed. It can also measure what busy agents cost the leader. All
+//! connections use TLS. Start with [`run`].
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use tokio::time::Instant;
 use super::baseline::ms;
 use super::fill::submit_small;
 use super::load::{JobPart, Photos};
-use super::resources::Machine;
+use super::resources::{Machine, Reading, Role, per_task};
 use super::scrape::Scrape;
 use super::{QUIET_WITHIN, or_logs};
 
@@ -28,6 +29,11 @@ const POLL: Duration = Duration::from_millis(20);
 const SERVERS: usize = 3;
 /// Number of agents that start together. A thousand starts at once would leave the servers no processor time.
 const STARTS_AT_ONCE: usize = 25;
+
+/// The median time of a photo with `--photos-each`, in µs.
+const PHOTO_US: u64 = 5_000_000;
+/// The photos of a job with `--photos-each`.
+const JOB_PHOTOS: u64 = 100;
 
 /// Options of `rebound bench agents`.
 #[derive(Clone, Debug, Args)]
@@ -39,6 +45,10 @@ pub struct AgentsArgs {
     /// Number of times that the leader is killed
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..))]
     pub kills: u64,
+    /// Before the kills, let each agent read this many photos of about five seconds, and measure the leader meanwhile. The
+    /// first photo then takes as long
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub photos_each: u64,
     /// Folder for the data of all processes; a temporary one if not given
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
@@ -54,6 +64,18 @@ struct Figures {
     first_photo_ms: f64,
     /// For each kill: the time from the kill until all agents have a stream to the new leader.
     reconnected_ms: Vec<f64>,
+    /// The leader with `--photos-each`.
+    busy: Option<Busy>,
+}
+
+/// What the leader needs while all agents work.
+#[derive(Debug, Serialize)]
+struct Busy {
+    wall_s: f64,
+    cpu_us_per_photo: f64,
+    /// The share of one core.
+    cpu_percent: f64,
+    peak_rss_mib: f64,
 }
 
 /// Runs `rebound bench agents`.
@@ -66,18 +88,20 @@ pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
         workers: args.workers,
         slots: 1,
         tls: TlsMode::Required,
+        agent_flags: Vec::from_iter((args.photos_each > 0).then(|| format!("--noop-us={PHOTO_US}"))),
         ..Layout::default()
     };
     let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
     let measured = measure(&mut cluster, &args).await;
     cluster.stop().await;
-    let (first_photo_ms, reconnected_ms) = or_logs(ctx, dir, measured)?;
+    let (first_photo_ms, reconnected_ms, busy) = or_logs(ctx, dir, measured)?;
     let figures = Figures {
         bench: "agents",
         machine,
         workers: args.workers,
         first_photo_ms,
         reconnected_ms,
+        busy,
     };
     ctx.out.one(&figures, |out, figures| {
         let all = Quantiles::of(figures.reconnected_ms.clone(), 0);
@@ -89,13 +113,22 @@ pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
         ] {
             table.row([what.to_owned(), format!("{ms:.0}")]);
         }
-        out.table(&mut table)
+        out.table(&mut table)?;
+        figures.busy.iter().try_for_each(|busy| {
+            out.line(&format!(
+                "With all agents busy, the leader takes {} % of a core, or {} µs a photo, and {} MiB.",
+                busy.cpu_percent, busy.cpu_us_per_photo, busy.peak_rss_mib
+            ))
+        })
     })?;
     Ok(Exit::Ok)
 }
 
-/// Returns [`Figures::first_photo_ms`] and [`Figures::reconnected_ms`].
-async fn measure(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<(f64, Vec<f64>), Failure> {
+/// Returns [`Figures::first_photo_ms`], [`Figures::reconnected_ms`] and [`Figures::busy`].
+async fn measure(
+    cluster: &mut LocalCluster,
+    args: &AgentsArgs,
+) -> Result<(f64, Vec<f64>, Option<Busy>), Failure> {
     cluster.leader(QUIET_WITHIN).await?;
     cluster.invite_workers().await?;
     let first_photo = first_photo(cluster).await?;
@@ -105,6 +138,10 @@ async fn measure(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<(f64, 
             all_connected(cluster, at as u64 + 1).await?;
         }
     }
+    let busy = match args.photos_each {
+        0 => None,
+        _ => Some(busy(cluster, args).await?),
+    };
     let mut reconnected = Vec::new();
     for _ in 0..args.kills {
         cluster.await_idle(QUIET_WITHIN).await?;
@@ -116,16 +153,44 @@ async fn measure(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<(f64, 
         reconnected.push(round(ms(killed.elapsed()), 1));
         cluster.restart_killed()?;
     }
-    Ok((round(first_photo, 1), reconnected))
+    Ok((round(first_photo, 1), reconnected, busy))
+}
+
+async fn busy(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<Busy, Failure> {
+    let leader = all_connected(cluster, args.workers).await?;
+    let (client, photos) = (cluster.client(), args.workers * args.photos_each);
+    let (before, began) = (Reading::now(cluster).await?, Instant::now());
+    let mut jobs = Vec::new();
+    for first in (0..photos).step_by(JOB_PHOTOS as usize) {
+        let count = JOB_PHOTOS.min(photos - first);
+        let job = submit_small(&client, &Photos::Numbered, JobPart { first, count }, &noop()).await;
+        jobs.push(job.map_err(call_failed("submit"))?);
+    }
+    for job in jobs {
+        client.wait_for(job).await.map_err(call_failed("watch"))?;
+    }
+    let wall_s = began.elapsed().as_secs_f64();
+    let processes = Reading::now(cluster).await?.since(&before, leader);
+    let cpu_us_per_photo = per_task(&processes, photos).leader;
+    let own = processes.iter().find(|process| process.role == Role::Leader);
+    Ok(Busy {
+        wall_s: round(wall_s, 1),
+        cpu_us_per_photo,
+        cpu_percent: round(cpu_us_per_photo * photos as f64 / 1e4 / wall_s, 1),
+        peak_rss_mib: own.map_or(0.0, |process| process.peak_rss_mib),
+    })
+}
+
+fn noop() -> JobSpec {
+    JobSpec {
+        recogniser: "noop".into(),
+        ..JobSpec::default()
+    }
 }
 
 /// Submits one photo, and starts the first agent. Returns the time from that start until the job is done, in ms.
 async fn first_photo(cluster: &mut LocalCluster) -> Result<f64, Failure> {
-    let client = cluster.client();
-    let spec = JobSpec {
-        recogniser: "noop".into(),
-        ..JobSpec::default()
-    };
+    let (client, spec) = (cluster.client(), noop());
     let job = submit_small(&client, &Photos::Numbered, JobPart { first: 0, count: 1 }, &spec)
         .await
         .map_err(call_failed("submit"))?;

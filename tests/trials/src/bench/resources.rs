@@ -60,10 +60,10 @@ pub enum Role {
 #[derive(Clone, Debug, Serialize)]
 pub struct ProcessFigures {
     name: String,
-    role: Role,
+    pub role: Role,
     user_s: f64,
     system_s: f64,
-    peak_rss_mib: f64,
+    pub peak_rss_mib: f64,
     written_mib: f64,
     /// Number of synced writes of a server's store; 0 for agents and the client.
     syncs: u64,

@@ -189,7 +189,7 @@ impl Readers {
             let can_buy = state
                 .specs
                 .get(spec)
-                .and_then(|spec| leader.market.speeds.get(spec.name()))
+                .and_then(|spec| leader.market.speeds_for(spec.name(), Some(&spec.resources)))
                 .is_some_and(|pools| !pools.is_empty());
             if can_buy && state.control.may_buy() {
                 let failed = failed.get(&spec).map_or(&[][..], Vec::as_slice);
@@ -393,8 +393,7 @@ impl Case<'_> {
             let is_listed = self
                 .leader
                 .market
-                .speeds
-                .get(spec.name())?
+                .speeds_for(spec.name(), Some(&spec.resources))?
                 .contains_key(&machine.pool);
             let is_for_it = [self.spec, SpecId::default()].contains(&state.bought_for(machine));
             return (is_listed && is_for_it && worker.succeeded == 0).then_some(Fault::Lacks);

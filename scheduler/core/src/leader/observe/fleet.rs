@@ -50,26 +50,35 @@ pub(crate) fn with_health<'a>(
         return None;
     }
     let tried = control.shadow.iter_mut().map(|trial| &mut trial.policy);
+    let (pools, ready) = super::history::pools(state);
     for policy in tried.chain([&mut control.policy]) {
         crate::leader::sleep::apply_to(policy, &state.meta().sleep);
     }
-    let (mut needs, mut expected) = (needs(state, market), expected(state, now));
+    // Machines on their way are expected after the measured time. The fleet gets the policy as it was written.
+    let written = control.policy.ready;
+    control.policy.ready = ready.unwrap_or(written);
+    let (mut needs, mut expected) = (needs(state, market), expected(state, now, market));
     let versions = super::versions::needs(state, &mut needs);
     expected.extend(state.wants_canary().then(Expected::canary));
-    let mut units = workers(state, now, market, &needs, clock_rate, pace);
+    for need in &mut needs {
+        need.slower = super::running::slower(state, market, need, control.policy.ready, clock_rate, &pace);
+    }
+    let mut units = workers(state, now, market, &needs, &pools, clock_rate, pace);
     units.extend(machines(state, now, market, &needs, &control));
     units.iter_mut().for_each(|unit| health.discount(state, unit));
     units.extend(coming(state, now, market, &needs, &control, health));
     super::versions::adjust(state, market, &versions, &needs, &mut units);
+    control.policy.ready = written;
     Some(Fleet {
+        measured_ready: ready,
         versions,
         market: market.clone(),
         stopped: stopped_spares(state),
-        pools: state
-            .pools
-            .iter()
-            .map(|(pool, record)| (pool.clone(), record.clone()))
-            .collect(),
+        pools,
+        visits: Vec::new(),
+        tries: super::history::tries(state, now),
+        launchable: super::history::launchable(state, now),
+        is_before_16: state.version() < crate::version::REAL_WORK,
         committed: state.committed(),
         spent: state.spent(now),
         last_launch: state.launches.iter().next_back().map(|(_, launch)| launch.at),
@@ -98,7 +107,7 @@ pub(crate) fn with_health<'a>(
 
 /// What active visits expect. Leaves out environments that sleep or have spent their day's money, and recognisers
 /// that a worker runs which the cluster did not buy.
-fn expected(state: &State, now: Time) -> Vec<Expected> {
+fn expected(state: &State, now: Time, market: &MarketView) -> Vec<Expected> {
     let one = |(env, recogniser): (EnvId, &str)| {
         let rule = state.rule(env);
         let is_spent = rule.is_some_and(|rule| rule.day > 0 && state.spent_by(env, now) >= rule.day);
@@ -116,14 +125,22 @@ fn expected(state: &State, now: Time) -> Vec<Expected> {
         (!is_spent && !is_served && state.sleep_of(env).is_none()).then(|| Expected {
             env,
             recogniser: recogniser.to_owned(),
-            locality: Locality {
-                home: String::new(),
-                regions: rule.map_or_else(Vec::new, |rule| rule.regions.clone()),
-            },
+            locality: locality(state, env, &market.home.region, true),
         })
     };
-    let active = state.active_visits(now).into_iter();
+    let active = state.active_visits(now).into_keys();
     active.take(EXPECTED_MAX).filter_map(one).collect()
+}
+
+/// Where photos in the region `home` may be read.
+fn locality(state: &State, env: EnvId, home: &str, is_upload: bool) -> Locality {
+    let regions = if is_upload && !home.is_empty() && state.keeps_uploads(env) {
+        vec![home.to_owned()]
+    } else {
+        state.rule(env).map_or_else(Vec::new, |rule| rule.regions.clone())
+    };
+    let home = home.to_owned();
+    Locality { home, regions }
 }
 
 /// Computes [`Urgency::fell_short`]. The last purchase consists of all launches with the same timestamp as the newest.
@@ -269,10 +286,9 @@ fn needs(state: &State, market: &MarketView) -> Vec<Need> {
         needs.push(Need {
             spec,
             env,
-            locality: Locality {
-                home: record.region.clone(),
-                regions: state.rule(env).map_or_else(Vec::new, |rule| rule.regions.clone()),
-            },
+            locality: locality(state, env, &record.region, record.is_upload),
+            is_upload: record.is_upload,
+            slower: 0,
             recogniser: record.name().to_owned(),
             resources: record.resources,
             due,
@@ -286,6 +302,7 @@ fn workers<'a>(
     now: Time,
     market: &MarketView,
     needs: &[Need],
+    pools: &BTreeMap<Pool, PoolRecord>,
     clock_rate: u64,
     pace: impl Fn(WorkerId) -> Option<&'a Pace>,
 ) -> Vec<Unit> {
@@ -296,23 +313,48 @@ fn workers<'a>(
         let pool = bought.map_or(&worker.join.pool, |(_, machine)| &machine.pool);
         let assumed = LazyCell::new(|| by_market(market, needs, pool));
         let slots = u64::from(worker.join.slots.max(1));
-        let mut speeds = BTreeMap::new();
+        let (mut speeds, mut fewer_slots) = (BTreeMap::new(), BTreeMap::new());
         for need in needs {
             if state.may_run(&worker.join, need.spec) {
                 let measured = pace(id)
                     .and_then(|pace| pace.service(need.spec))
                     .map(|us| us.saturating_mul(clock_rate).div_ceil(slots));
+                let parallel = pace(id).and_then(|pace| pace.parallel.get(&need.spec).copied());
+                let parallel = parallel.unwrap_or_else(|| worker.join.resources.fit_count(&need.resources));
+                fewer_slots.extend((parallel < worker.join.slots).then_some((need.spec, parallel)));
                 let us = measured.or_else(|| assumed.get(&need.spec).copied());
                 speeds.insert(need.spec, us.unwrap_or(UNMEASURED.div_ceil(slots)).max(1));
             }
         }
         let held = state.runs.held_by(id);
         let leaves = bought.is_some_and(|(_, machine)| !machine.is_useful());
+        // Before its first result, a bought machine loads the model.
+        let loaded = bought
+            .filter(|(_, machine)| machine.first_result.is_none())
+            .and_then(|(_, machine)| {
+                Some(Time(
+                    machine
+                        .first_assigned?
+                        .0
+                        .saturating_add(pools.get(pool)?.load_p90()),
+                ))
+            });
+        let running = |spec| {
+            pace(id)
+                .and_then(|pace| pace.running.get(&spec))
+                .map_or(0, |us| *us)
+        };
+        let oldest = state
+            .runs
+            .specs_of(id)
+            .map(|spec| (spec, running(spec).saturating_mul(clock_rate)));
         units.push(Unit {
+            fewer_slots,
+            oldest: oldest.max_by_key(|(_, us)| *us).filter(|_| !leaves),
             machine: bought.map(|(machine, _)| machine.clone()),
             pool: pool.clone(),
             worker: Some(id),
-            ready: now,
+            ready: now.max(loaded.unwrap_or(now)),
             speeds,
             slots: worker.join.slots,
             held,

@@ -13,8 +13,8 @@ use crate::types::Time;
 pub(super) fn needs(state: &State, needs: &mut Vec<Need>) -> BTreeMap<String, VersionNeeds> {
     let known = &state.recognisers;
     let of = |version: &Version| {
-        let (arch, load) = (version.platform.arch, version.load_time());
-        (version.name.clone(), VersionNeeds { arch, load })
+        let (arch, load, bytes) = (version.platform.arch, version.load_time(), version.bytes);
+        (version.name.clone(), VersionNeeds { arch, load, bytes })
     };
     let chosen = known
         .choices

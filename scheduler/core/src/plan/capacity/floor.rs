@@ -63,11 +63,11 @@ impl Floor {
 /// take to become ready (90th percentile), or the policy's `ready` if no such time was measured.
 fn lead_time(fleet: &Fleet) -> u64 {
     let measured = fleet.pools.values().filter_map(|record| record.ready_p90()).max();
-    measured.unwrap_or(fleet.control.policy.ready)
+    measured.unwrap_or(fleet.ready())
 }
 
 /// The floors (minimums of machines) that apply now, or that will apply before a machine bought now is ready: those of
-/// schedules, those of the forecast if the policy acts on it, and one machine for open visits.
+/// schedules, those of the forecast if the policy acts on it, and those for open visits.
 pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
     let ahead = lead_time(fleet);
     let schedules = fleet.control.policy.schedules.iter();
@@ -90,21 +90,7 @@ pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
         .forecasts
         .iter()
         .filter(|one| acts && one.quarter != Forecast::NOW);
-    let visited = fleet
-        .expected
-        .iter()
-        .filter(|one| !one.is_canary())
-        .map(|one| Floor {
-            recogniser: one.recogniser.clone(),
-            machines: 1,
-            rate: 0,
-            types: Types::new(),
-            on_demand: false,
-            resting: false,
-            env: one.env,
-            locality: one.locality.clone(),
-            reason: AheadReason::Visit,
-        });
+    let visited = super::visits::floors(fleet);
     scheduled.chain(foreseen.map(expected)).chain(visited).collect()
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Capped;
 use super::offers::Offer;
 use super::spread::Requested;
-use crate::limits::MACHINES_MAX;
+use crate::limits::{MACHINES_MAX, MACHINES_RATE};
 use crate::plan::fleet::Fleet;
 use crate::plan::quota::VcpuQuota;
 use crate::policy::bill::cost;
@@ -38,6 +38,8 @@ pub(super) struct Headroom<'a> {
     instances: (u32, Capped),
     /// Each environment's remaining budget ([`Fleet::left`]), minus the cost of what this plan buys.
     left: BTreeMap<EnvId, u64>,
+    /// [`Fleet::launchable`], minus what this plan buys.
+    launchable: BTreeMap<String, u32>,
     pub requested: Requested,
     pub free: FreeVcpus,
 }
@@ -57,6 +59,7 @@ impl Headroom<'_> {
             canary: if proven { u64::MAX } else { canary },
             instances: super::floor::instances_max(now, fleet),
             left: fleet.left.clone(),
+            launchable: fleet.launchable.clone(),
             requested: Requested::default(),
             free: FreeVcpus(fleet.quotas.iter().map(VcpuQuota::free).collect()),
         }
@@ -90,9 +93,20 @@ impl Headroom<'_> {
             Some(Capped::Environment)
         } else if quotas.any(|(quota, free)| quota.id.taken_by(wanted, wanted.count) > *free) {
             Some(Capped::Quota)
+        } else if wanted.count > self.launchable(&wanted.region) {
+            Some(Capped::Rate)
         } else {
             None
         }
+    }
+
+    fn launchable(&self, region: &str) -> u32 {
+        let unused = if self.fleet.is_before_16 {
+            u32::MAX
+        } else {
+            MACHINES_RATE.0 as u32
+        };
+        self.launchable.get(region).copied().unwrap_or(unused)
     }
 
     /// Reduces a launch to what the caps allow. Also returns the cap that one more machine would exceed; `None` if the
@@ -127,6 +141,8 @@ impl Headroom<'_> {
         for (quota, free) in self.fleet.quotas.iter().zip(&mut self.free.0) {
             *free = free.saturating_sub(quota.id.taken_by(wanted, wanted.count));
         }
+        let launchable = self.launchable(&wanted.region).saturating_sub(wanted.count);
+        self.launchable.insert(wanted.region.clone(), launchable);
         self.used.instances += u64::from(wanted.count);
         self.used.vcpus += vcpus;
         self.used.burn = self.used.burn.saturating_add(burn);

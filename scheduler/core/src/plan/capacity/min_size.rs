@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use super::NotChosen;
 use super::headroom::Headroom;
+use super::launches::alone;
 use super::offers::{Offer, RejectedPool, best_of_each_size};
-use super::pick::alone;
 use super::spread::{CostLimit, Want};
 use crate::limits::MACHINES_MAX;
 use crate::types::{EnvId, MicroUsd};

@@ -10,11 +10,12 @@ use super::NotChosen;
 use super::floor::{self, Types};
 use super::headroom::FreeVcpus;
 use super::shortfall::{RATE, last_photo};
-use crate::plan::fleet::{Fleet, Locality, Unit};
+use super::way::Way;
+use crate::plan::fleet::{Fleet, Locality, Need, Unit};
 use crate::plan::market::{Quote, Speed};
 use crate::policy::{BuyingPolicy, Commitment, Escape, WHOLE};
 use crate::state::fleet::pools::PoolRecord;
-use crate::types::{InstanceId, Market, MicroUsd, Pool, Resources, SECOND, SpecId, Time};
+use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, SpecId, Time};
 
 /// For this many µs after a closed pool reopens, launches request only one machine there. Later they request any
 /// number: an old refusal by the cloud says little, and a burst of photos needs many machines in one call.
@@ -24,14 +25,11 @@ const DOUBTED: u64 = 60 * SECOND;
 pub(super) struct Offer<'a> {
     pub pool: &'a Pool,
     pub quote: &'a Quote,
-    pub speed: &'a Speed,
+    pub speed: Speed,
     /// A copy of the quote's vCPUs, so that scans of thousands of offers follow no pointer.
     pub vcpus: u32,
     /// Maximum number of further machines that may be bought in the pool.
     pub max: u32,
-    /// Maximum number of further machines of the pool's instance type in all pools together; `None` if the type's speed
-    /// was measured, because then there is no such limit.
-    pub of_type: Option<u32>,
     /// The position of the pool's quota in [`Fleet::quotas`].
     pub quota: Option<usize>,
     /// µs until a machine requested now is ready to work.
@@ -63,18 +61,24 @@ impl Offer<'_> {
 
     /// True if only a limited number of machines may be bought in the pool. Such a pool gets a launch of its own.
     pub fn is_limited(&self) -> bool {
-        self.max < u32::MAX || self.of_type.is_some()
-    }
-
-    /// Maximum number of machines that may be bought in the pool: the lower of the pool's limit and its instance
-    /// type's.
-    pub fn max_machines(&self) -> u32 {
-        self.max.min(self.of_type.unwrap_or(u32::MAX))
+        self.max < u32::MAX
     }
 
     /// Time in µs for which the slowest photo is assumed to occupy a slot on a machine of the pool.
     pub fn slowest_photo(&self) -> u64 {
         last_photo(self.speed.us_per_photo, self.speed.slots)
+    }
+
+    /// µs for which a machine is paid without working: its boot, the time in which its last photos leave slots empty,
+    /// and its idle time before it ends. The more slots it has, the longer it waits for its slowest photo.
+    pub fn overhead(&self, policy: &BuyingPolicy) -> u64 {
+        let idle = self.ready.saturating_mul(policy.keep.into()) / u64::from(WHOLE);
+        let last = self
+            .speed
+            .in_slot()
+            .saturating_mul(self.speed.slots.max(1).ilog2().into())
+            / 10;
+        self.ready.saturating_add(idle).saturating_add(last)
     }
 
     /// Price of a machine at present, in millionths of USD an hour; 0 if a commitment pays for it.
@@ -125,13 +129,13 @@ pub(super) fn ranked_offers<'a>(
     offers_holding(now, fleet, recogniser, place, None)
 }
 
-/// Like [`ranked_offers`], without the machines that are too small for `photo`.
+/// Like [`ranked_offers`], for the photos of `need`.
 pub(super) fn offers_holding<'a>(
     now: Time,
     fleet: &'a Fleet,
     recogniser: &str,
     place: &Locality,
-    photo: Option<&Resources>,
+    need: Option<&Need>,
 ) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
     let policy = &fleet.control.policy;
     let (mut offers, mut others) = (
@@ -142,41 +146,53 @@ pub(super) fn offers_holding<'a>(
         floor::types(now, fleet, recogniser),
         fleet.version_needs(recogniser),
     );
+    let (photo, slower) = (
+        need.map(|need| &need.resources),
+        need.map_or(0, |need| need.slower),
+    );
+    let is_unfit = |quote: &Quote| {
+        photo.is_some_and(|photo| !quote.holds(photo) || photo.gpus == 0 && quote.resources.gpus > 0)
+    };
     // Pools come sorted by region.
     let mut of_region: Option<(&String, _, _)> = None;
-    for (pool, quote, speed) in fleet.market.pools_for(recogniser) {
-        if quote.on_demand.0 == 0 || !version.fit(quote) || photo.is_some_and(|photo| !quote.holds(photo)) {
+    for (pool, quote, speed) in fleet.market.pools_for(recogniser, photo) {
+        if quote.on_demand.0 == 0 || !version.fit(quote) || is_unfit(quote) {
             continue;
         }
         of_region.take_if(|(region, ..)| *region != &pool.region);
         let (_, way, extras) = *of_region.get_or_insert_with(|| {
-            let way = fleet
-                .market
-                .transfer_cost(&place.home, &pool.region, policy.photo_kb);
+            let way = Way::to(
+                fleet,
+                &pool.region,
+                place,
+                need.is_some_and(|need| need.is_upload),
+                version.bytes,
+            );
             let is_private = fleet.market.private_regions.contains(&pool.region);
             (&pool.region, way, policy.billing.of_machine(is_private).extras())
         });
-        let total = speed.total().0.saturating_add(way.unwrap_or_default().0);
+        let speed = speed.slowed(slower);
+        let transfer = way.map_or(0, |way| way.of_thousand(&fleet.market.home, pool, &speed));
+        let total = speed.total().0.saturating_add(transfer);
         let quota = fleet.quota_of(pool);
         let may = if !place.allows(&pool.region) {
             Err(NotChosen::Region)
         } else if way.is_none() {
             Err(NotChosen::Way)
         } else {
-            may_buy(now, fleet, &types, pool, quote, speed, quota)
+            may_buy(now, fleet, &types, pool, quote, quota)
         };
         let kept = match may {
             Err(NotChosen::Closed) => reserved(now, fleet, pool),
             _ => None,
         };
-        match kept.map_or(may, |max| Ok((max, None))) {
-            Ok((max, of_type)) => offers.push(Offer {
+        match kept.map_or(may, Ok) {
+            Ok(max) => offers.push(Offer {
                 pool,
                 quote,
                 speed,
                 vcpus: quote.vcpus,
                 max,
-                of_type,
                 quota,
                 ready: ready_in(fleet, pool).saturating_add(version.load),
                 total,
@@ -217,13 +233,7 @@ pub(super) fn offers_for<'a>(
     let Some(need) = fleet.needs.iter().find(|need| need.spec == spec) else {
         return Default::default();
     };
-    let offers = offers_holding(
-        now,
-        fleet,
-        &need.recogniser,
-        &need.locality,
-        Some(&need.resources),
-    );
+    let offers = offers_holding(now, fleet, &need.recogniser, &need.locality, Some(need));
     let (mut offers, mut others) = within_quotas(fleet, free, offers);
     super::probe::keep_healthiest(fleet, &mut offers, &mut others);
     (offers, others)
@@ -250,10 +260,7 @@ pub(super) fn within_quotas<'a>(
     (mut offers, mut others): (Vec<Offer<'a>>, Vec<RejectedPool>),
 ) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
     // A refusal for the quota has closed its pool too, and the quota is the better reason.
-    for (pool, _, why) in others
-        .iter_mut()
-        .filter(|(.., why)| matches!(why, NotChosen::Closed | NotChosen::Unmeasured))
-    {
+    for (pool, _, why) in others.iter_mut().filter(|(.., why)| *why == NotChosen::Closed) {
         if fleet
             .quota_of(pool)
             .is_some_and(|at| fleet.quotas[at].free() < fleet.market.pools[pool].vcpus)
@@ -383,20 +390,19 @@ fn committed<'a>(fleet: &Fleet, offers: &[Offer<'a>]) -> Vec<Offer<'a>> {
 /// policy's `ready` if none was measured.
 pub(super) fn ready_in(fleet: &Fleet, pool: &Pool) -> u64 {
     let measured = fleet.pools.get(pool).and_then(|record| record.ready_p90());
-    measured.unwrap_or(fleet.control.policy.ready)
+    measured.unwrap_or(fleet.ready())
 }
 
-/// Returns how many more machines may be bought in a pool, and how many more of its instance type in all pools together
-/// (`None`: no limit). The error says why none may be bought. `types` are the instance types that schedules want.
+/// Returns how many more machines may be bought in a pool.
+/// The error says why none may be bought. `types` are the instance types that schedules want.
 pub(super) fn may_buy(
     now: Time,
     fleet: &Fleet,
     types: &Types,
     pool: &Pool,
     quote: &Quote,
-    speed: &Speed,
     quota: Option<usize>,
-) -> Result<(u32, Option<u32>), NotChosen> {
+) -> Result<u32, NotChosen> {
     let policy = &fleet.control.policy;
     let (record, quota) = (fleet.pools.get(pool), quota.map(|at| &fleet.quotas[at]));
     let allowed = match pool.market {
@@ -423,13 +429,6 @@ pub(super) fn may_buy(
         // The cluster bids at most the on-demand price, so it would get no machine.
         return Err(NotChosen::Dearer);
     }
-    let of_type = speed.max_machines.map(|max| {
-        let same = |unit: &&Unit| unit.pool.instance_type == pool.instance_type && !unit.leaves;
-        max.saturating_sub(fleet.units.iter().filter(same).count() as u32)
-    });
-    if of_type == Some(0) {
-        return Err(NotChosen::Unmeasured);
-    }
     // If a request in this pool failed recently, or EC2 reclaimed too many of the pool's machines, request a single
     // machine as a probe. Request no other machine there until the probe has joined.
     let is_doubted = |record: &PoolRecord| {
@@ -437,12 +436,12 @@ pub(super) fn may_buy(
         record.refusals > 0 && now.0.saturating_sub(opened.0) < DOUBTED
     };
     if !record.is_some_and(is_doubted) {
-        return Ok((u32::MAX, of_type));
+        return Ok(u32::MAX);
     }
     let comes = |unit: &Unit| unit.pool == *pool && unit.worker.is_none() && !unit.leaves;
     if fleet.units.iter().any(comes) {
         Err(NotChosen::Closed)
     } else {
-        Ok((1, of_type))
+        Ok(1)
     }
 }

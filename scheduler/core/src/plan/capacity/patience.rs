@@ -54,13 +54,7 @@ fn paced(now: Time, fleet: &Fleet, percent: u64, reserve: (u64, u64)) -> Option<
     // What the photos will cost, and the best machine for them. One such machine is always allowed.
     let (mut costs, mut machine) = (0u64, None);
     for need in fleet.needs.iter().filter(|need| patient_photos(now, need) > 0) {
-        let (offers, _) = offers_holding(
-            now,
-            fleet,
-            &need.recogniser,
-            &need.locality,
-            Some(&need.resources),
-        );
+        let (offers, _) = offers_holding(now, fleet, &need.recogniser, &need.locality, Some(need));
         if let Some(best) = offers.iter().find(|offer| !offer.committed) {
             costs =
                 costs.saturating_add(best.speed.machine.0.saturating_mul(patient_photos(now, need)) / 1_000);

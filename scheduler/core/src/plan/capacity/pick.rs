@@ -2,20 +2,20 @@
 //! purchase is spread over several pools if they cost about the same. The caps limit the purchase. Start with [`pick`].
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
 
 use super::floor::Floor;
 use super::headroom::Headroom;
+use super::launches::{Group, Share, add_fallbacks, alone, by_zone, groups};
 use super::min_size::drop_small;
 use super::offers::{Offer, RejectedPool, offers_for, ranked_offers, within_quotas};
 use super::shortfall::{self, but_the_last};
 use super::spread::{CostLimit, Want, spread};
-use super::{Buy, Capped, NotChosen, Shortfall, Sizing, worth};
-use crate::limits::{CHOICES_PER_LAUNCH_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_PER_LAUNCH_MAX};
+use super::{AheadReason, Buy, Capped, NotChosen, Shortfall, Sizing, worth};
+use crate::limits::LAUNCHES_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Unit};
+use crate::policy::BuyingPolicy;
 use crate::policy::schedule::QUARTER;
-use crate::policy::{BuyingPolicy, Escape};
-use crate::state::fleet::launches::{Choice, LaunchSpec};
+use crate::state::fleet::launches::LaunchSpec;
 use crate::types::{EnvId, MicroUsd, Time};
 
 /// Plans launches for the photos that lack machines (`shortfalls`), earliest deadline first. If that yields no launch,
@@ -60,7 +60,7 @@ pub fn pick(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Floor]
 
 /// What prevents buying one machine for photos that would be late.
 pub enum Obstacle {
-    /// Nothing prevents the purchase, or it only waits until the speed of an instance type is measured.
+    /// Nothing prevents the purchase.
     None,
     /// A cap on machines or money is reached.
     Cap(Capped),
@@ -91,10 +91,6 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
     if others.is_empty() {
         return Obstacle::NoPool;
     } else if any(NotChosen::Closed) {
-    } else if any(NotChosen::Unmeasured) {
-        // While an instance type's speed is unknown, only one machine of that type is bought, to measure it. That
-        // machine is already requested or working, so there is no shortage to report.
-        return Obstacle::None;
     } else if any(NotChosen::Quota) && !fleet.is_before_11 {
         return Obstacle::Cap(Capped::Quota);
     } else if any(NotChosen::Schedule) {
@@ -106,7 +102,7 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
         .filter_map(|(pool, ..)| fleet.pools.get(pool))
         .filter_map(|record| Some((record.closed_until?, record.ready_p90())));
     let ready = opens.map(|(opens, ready)| {
-        let ready = ready.unwrap_or(fleet.control.policy.ready);
+        let ready = ready.unwrap_or(fleet.ready());
         Time(opens.max(now).0.saturating_add(ready))
     });
     Obstacle::Closed(ready.min())
@@ -150,6 +146,10 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
 ) -> Vec<(Buy, Vec<Share>)> {
     let policy = &fleet.control.policy;
     let (mut offers, others) = offers_for(now, fleet, shortfall.spec, &room.free);
+    let best = offers.first().map(|offer| (offer.pool, offer.total));
+    let slots = shortfall.queue.drop_too_large(&mut offers);
+    let too_large = best.filter(|(pool, _)| offers.first().is_none_or(|first| first.pool != *pool));
+    let too_large = too_large.map(|(pool, total)| (pool.clone(), MicroUsd(total), NotChosen::TooLarge));
     let Some(first) = offers.first() else {
         return Vec::new();
     };
@@ -180,18 +180,36 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
     };
     let in_quota = u128::from(room.free.machines(first)).saturating_mul(want.done_by(first));
     let by_quota = (1..want.whole()).contains(&in_quota).then_some(Capped::Quota);
-    let counts = spread(&offers, want, policy, CostLimit::ALIKE, room);
+    let each = want.done_by(first) / u128::from(first.speed.slots.max(1));
+    let want = match want {
+        Want::Photos { rate, lasts, within } if each > 0 => Want::Photos {
+            rate: rate.min(each * u128::from(slots)),
+            lasts,
+            within,
+        },
+        want => want,
+    };
+    let mut counts = spread(&offers, want, policy, CostLimit::ALIKE, room);
+    trim(&offers, &mut counts, slots);
     let machines: u32 = counts.iter().sum();
     let have = fleet.units.iter().filter(|unit| !unit.leaves).count() as u32;
-    let instead_of = other_size.or_else(|| others.first().cloned());
+    let instead_of = other_size.or_else(|| others.first().cloned()).or(too_large);
     let instead_of = instead_of.or_else(|| best_unchosen(&offers, &counts));
     let (missing, due) = shortfall.late(due, late);
     let mut buys = Vec::new();
-    for Group { lead, wanted, shares } in groups(&offers, &counts, policy.template) {
-        let (wanted, capped) = room.fit(shortfall.env, wanted);
+    for Group {
+        lead,
+        wanted,
+        mut shares,
+    } in groups(&offers, &counts, policy.template)
+    {
+        let (mut wanted, capped) = room.fit(shortfall.env, wanted);
         if wanted.count == 0 {
             continue;
         }
+        add_fallbacks(&offers, lead, &mut wanted, &mut shares, |wider| {
+            room.exceeded_cap(shortfall.env, wider).is_none()
+        });
         room.reserve(shortfall.env, &wanted);
         let reason = Sizing {
             spec: shortfall.spec,
@@ -214,6 +232,16 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
     buys
 }
 
+/// Takes machines out of a purchase, the dearest first, until it has at most `slots` slots or a single machine.
+fn trim(offers: &[Offer], counts: &mut [u32], slots: u64) {
+    let mut left = slots;
+    for (offer, count) in offers.iter().zip(counts) {
+        let each = u64::from(offer.speed.slots.max(1));
+        *count = u64::from(*count).min((left / each).max(u64::from(left == slots))) as u32;
+        left = left.saturating_sub(u64::from(*count) * each);
+    }
+}
+
 /// The best pool in which machines could have been bought but were not, with the reason.
 fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
     let with = |some: bool| {
@@ -222,9 +250,7 @@ fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
             .map(|(offer, _)| offer)
     };
     let (chosen, next) = (with(true)?, with(false)?);
-    let why = if next.of_type.is_some() {
-        NotChosen::Unmeasured
-    } else if next.total <= chosen.total && next.vcpus > chosen.vcpus {
+    let why = if next.total <= chosen.total && next.vcpus > chosen.vcpus {
         NotChosen::TooLarge
     } else {
         NotChosen::Dearer
@@ -235,6 +261,11 @@ fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
 /// Launches for the machines that are missing to reach a floor (a minimum of machines).
 fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Vec<(Buy, Vec<Share>)> {
     let policy = &fleet.control.policy;
+    let stays = |unit: &&Unit| !super::overpriced::is_overpriced(fleet, &unit.pool);
+    let (machines, rate) = super::floor::have(fleet, floor, fleet.units.iter().filter(stays));
+    if machines >= floor.machines && rate >= floor.rate {
+        return Vec::new();
+    }
     let (mut offers, mut others) = within_quotas(
         fleet,
         &room.free,
@@ -242,6 +273,9 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Ve
     );
     offers.retain(|offer| floor.accepts(offer.pool));
     super::probe::keep_healthiest(fleet, &mut offers, &mut others);
+    if floor.reason == AheadReason::Visit {
+        super::visits::keep_quick(&mut offers, policy);
+    }
     // Of two machines that cost the same for a photo, prefer the smaller one: the amount of work is unknown, and a
     // small machine wastes less.
     offers.sort_by_key(|offer| (!offer.committed, offer.step, offer.rank(policy), offer.vcpus));
@@ -249,12 +283,10 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Ve
         return Vec::new();
     };
     let ready_in = first.ready;
-    let stays = |unit: &&Unit| !super::overpriced::is_overpriced(fleet, &unit.pool);
-    let (machines, rate) = super::floor::have(fleet, floor, fleet.units.iter().filter(stays));
     // Add the policy's spare percentage only if throughput is below the required minimum (`floor.rate`). A lack of
-    // spare capacity alone causes no purchase.
+    // spare capacity alone causes no purchase. A rate that keeps rising is bought in steps of a fifth, to save launches.
     let missing = if rate < floor.rate {
-        Want::Rate(policy.with_spare(floor.rate) - rate, QUARTER)
+        Want::Rate((policy.with_spare(floor.rate) - rate).max(rate / 5), QUARTER)
     } else {
         Want::Machines(floor.machines.saturating_sub(machines))
     };
@@ -310,124 +342,4 @@ fn cheapest_machines(
         )
     });
     spread(offers, want, policy, CostLimit::BY_PRICE, room)
-}
-
-/// Machines that can be bought in one launch. The cloud may start any mix of the pools that a launch names, so
-/// [`by_zone`] usually splits the launch into one per zone.
-struct Group<'r, 'a> {
-    /// The group's first pool. The launch's explanation gives this pool's cost and why it was chosen, unless the launch
-    /// is split by zone.
-    lead: &'r Offer<'a>,
-    wanted: LaunchSpec,
-    /// The intended number of machines in each pool that the launch names.
-    shares: Vec<Share>,
-}
-
-/// The intended number of machines in one pool that a launch names, and the reason for it.
-#[derive(Clone, Copy)]
-struct Share {
-    machines: u32,
-    /// Cost of a thousand photos in the pool, in millionths of USD.
-    total: u64,
-    escape: Option<Escape>,
-}
-
-/// Divides a purchase into groups: one for each region, market, quota and machine size. Each pool in which only a
-/// limited number of machines may be bought is a group of its own.
-fn groups<'r, 'a>(offers: &'r [Offer<'a>], counts: &[u32], template: u32) -> Vec<Group<'r, 'a>> {
-    let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
-    for (at, offer) in offers.iter().enumerate().filter(|(at, _)| counts[*at] > 0) {
-        let alone = if offer.is_limited() { at } else { usize::MAX };
-        groups
-            .entry((
-                &offer.pool.region,
-                offer.pool.market,
-                offer.quota,
-                offer.vcpus,
-                alone,
-            ))
-            .or_default()
-            .push(at);
-    }
-    let mut all: Vec<Vec<usize>> = groups.into_values().collect();
-    all.sort_by_key(|members| members[0]);
-    let group = |members: Vec<usize>| {
-        let lead = &offers[members[0]];
-        let count = members.iter().map(|at| counts[*at]).fold(0, u32::saturating_add);
-        let named = || members.iter().take(CHOICES_PER_LAUNCH_MAX);
-        Group {
-            lead,
-            wanted: LaunchSpec {
-                region: lead.pool.region.clone(),
-                market: lead.pool.market,
-                count: count.min(MACHINES_PER_LAUNCH_MAX),
-                choices: named().map(|at| choice(&offers[*at])).collect(),
-                template,
-                is_private: false,
-            },
-            shares: named()
-                .map(|at| Share {
-                    machines: counts[*at],
-                    total: offers[*at].total,
-                    escape: offers[*at].escape,
-                })
-                .collect(),
-        }
-    };
-    all.into_iter().map(group).collect()
-}
-
-/// Splits a launch into one launch per zone. Each comes with the `Share` of its first pool, to explain the purchase.
-/// Without the split, the cloud could start all machines in one zone, and so ignore the planned spread over pools. If
-/// the caps have reduced the launch, each zone gets proportionally fewer machines.
-fn by_zone(wanted: &LaunchSpec, shares: &[Share]) -> Vec<(LaunchSpec, Share)> {
-    let mut zones: Vec<(u64, Vec<Choice>, Share)> = Vec::new();
-    for (choice, share) in wanted.choices.iter().zip(shares) {
-        let own = u64::from(share.machines);
-        let mut known = zones.iter_mut();
-        match known.find(|(_, choices, _)| choices[0].zone_id == choice.zone_id) {
-            Some((meant, choices, _)) => {
-                *meant += own;
-                choices.push(choice.clone());
-            }
-            None => zones.push((own, vec![choice.clone()], *share)),
-        }
-    }
-    let whole = zones.iter().map(|(meant, ..)| meant).sum::<u64>().max(1);
-    let (mut meant_before, mut before) = (0, 0);
-    let of = |(meant, choices, first): (u64, Vec<Choice>, Share)| {
-        meant_before += meant;
-        let up_to = (meant_before * u64::from(wanted.count)).div_ceil(whole) as u32;
-        let count = up_to - std::mem::replace(&mut before, up_to);
-        let wanted = LaunchSpec {
-            choices,
-            count,
-            ..wanted.clone()
-        };
-        (wanted, first)
-    };
-    let apart = zones.into_iter().map(of);
-    apart.filter(|(wanted, _)| wanted.count > 0).collect()
-}
-
-/// A launch of machines from one pool, to check it against the caps.
-pub(super) fn alone(offer: &Offer, count: u32) -> LaunchSpec {
-    LaunchSpec {
-        region: offer.pool.region.clone(),
-        market: offer.pool.market,
-        count,
-        choices: vec![choice(offer)],
-        template: 0,
-        is_private: false,
-    }
-}
-
-pub(super) fn choice(offer: &Offer) -> Choice {
-    Choice {
-        zone_id: offer.pool.zone_id.clone(),
-        instance_type: offer.pool.instance_type.clone(),
-        vcpus: offer.vcpus,
-        price: offer.quote.price.min(offer.quote.on_demand),
-        bound: offer.quote.on_demand,
-    }
 }

@@ -58,7 +58,7 @@ pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
     let needs = fleet
         .needs
         .iter()
-        .map(|need| (need.spec, &need.recogniser, &need.locality, Some(&need.resources)));
+        .map(|need| (need.spec, &need.recogniser, &need.locality, Some(need)));
     let floors = floors
         .iter()
         .filter(|floor| !floor::is_met(fleet, floor))

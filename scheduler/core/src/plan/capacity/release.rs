@@ -69,7 +69,7 @@ fn is_busy(fleet: &Fleet) -> bool {
 }
 
 /// True if some unfinished photos have no worker.
-fn has_unassigned(fleet: &Fleet) -> bool {
+pub(super) fn has_unassigned(fleet: &Fleet) -> bool {
     let held: u64 = fleet.units.iter().map(|unit| unit.held).sum();
     held < fleet.needs.iter().map(Need::photos).sum()
 }

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 
 use super::floor::{self, Floor, FloorGuard};
 use super::headroom::Headroom;
+use super::launches::choice;
 use super::offers::{Offer, paid_for, ranked_offers};
-use super::pick::choice;
 use super::release::release_of;
 use super::shortfall::{RATE, lasts, shortfalls};
 use super::{AheadReason, Buy, Release, ReleaseGrounds, Sizing};
@@ -166,10 +166,9 @@ fn survey<T>(
             .iter()
             .all(|floor| floor.on_demand || floor.accepts(offer.pool))
     };
-    // Leave out types that were never measured: their cost is unknown.
     let spot = offers
         .iter()
-        .filter(|offer| offer.pool.market == Market::Spot && offer.of_type.is_none() && offer.suspicion == 0);
+        .filter(|offer| offer.pool.market == Market::Spot && offer.suspicion == 0);
     // Try the best pool of each size and region, not only the best pool overall. The overall best may have large
     // machines, which cost little per photo but more per hour than the small machine to be replaced.
     let mut sizes = BTreeSet::new();

@@ -28,6 +28,8 @@ pub struct Shortfall {
     pub soon: (Time, u64),
     /// Set if the photos would meet their deadlines anyway: the machines that are worth buying to finish them sooner.
     pub sooner: Option<Worthwhile>,
+    /// The photos of the spec, and the machines that there are for them.
+    pub queue: Queue,
 }
 
 impl Shortfall {
@@ -127,12 +129,15 @@ pub fn shortfalls(now: Time, fleet: &Fleet) -> Vec<Shortfall> {
     // Add shortfalls for photos that would be in time but are worth finishing sooner. Skip the specs that already have
     // a shortfall for late photos: the machines bought for those photos also speed up the spec's other photos.
     let of_late: BTreeSet<SpecId> = all.iter().map(|shortfall| shortfall.spec).collect();
-    if of_late.len() == fleet.needs.len() {
-        return all;
+    if of_late.len() < fleet.needs.len() {
+        let works = |need: &Need, ready: u64| worth::works_for(fleet, need, ready);
+        let sooner = missing(now, fleet, works).into_iter();
+        all.extend(
+            sooner.filter(|shortfall| shortfall.sooner.is_some() && !of_late.contains(&shortfall.spec)),
+        );
     }
-    let works = |need: &Need, ready: u64| worth::works_for(fleet, need, ready);
-    let sooner = missing(now, fleet, works).into_iter();
-    all.extend(sooner.filter(|shortfall| shortfall.sooner.is_some() && !of_late.contains(&shortfall.spec)));
+    // If each photo has a slot, no machine makes it faster.
+    all.retain(|shortfall| shortfall.queue.unslotted > 0);
     all
 }
 
@@ -187,12 +192,9 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
         let (need, (ready, wished)) = (&fleet.needs[at], times[at]);
         if due >= wished {
             let left = consume(&mut free, need.spec, due, photos, |_, time, _| time);
-            let queue = Queue {
-                photos,
-                comes: coming.get(&need.spec).copied().unwrap_or(0),
-                rate: u128::from(photos - left) * RATE / u128::from(due.saturating_sub(now.0).max(1)),
-            };
-            let machines = (left > 0).then(|| worth::worthwhile(now, fleet, need, queue));
+            let rate = u128::from(photos - left) * RATE / u128::from(due.saturating_sub(now.0).max(1));
+            let machines =
+                (left > 0).then(|| worth::worthwhile(now, fleet, need, Queue::of(fleet, need, Some(rate))));
             if let Some(machines) = machines.flatten() {
                 sooner.insert(at, (Time(due), left, machines));
             }
@@ -218,6 +220,7 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
         env: fleet.needs[at].env,
         recogniser: fleet.needs[at].recogniser.clone(),
         photos: fleet.needs[at].photos(),
+        queue: Queue::of(fleet, &fleet.needs[at], None),
         missing,
         soon: (now, 0),
         sooner: sooner.get(&at).map(|(.., machines)| *machines),
@@ -244,7 +247,7 @@ fn slowest(fleet: &Fleet) -> u64 {
         .filter(|unit| !unit.leaves && unit.pool.market != Market::None);
     let pools: BTreeSet<&Pool> = there.map(|unit| &unit.pool).collect();
     let ready = pools.into_iter().map(|pool| super::offers::ready_in(fleet, pool));
-    ready.max().unwrap_or(fleet.control.policy.ready)
+    ready.max().unwrap_or(fleet.ready())
 }
 
 /// Returns the part of `time` that a machine can use for photos with a deadline, in µs. The machine completes one photo
@@ -320,7 +323,7 @@ pub fn is_time(now: Time, fleet: &Fleet, shortfalls: &[Shortfall]) -> bool {
     let rate = |later: u64| -> u128 {
         let at = Time(now.0.saturating_add(later));
         let each = shortfalls.iter().map(|shortfall| {
-            let ready = started.get(&shortfall.spec).copied().unwrap_or(policy.ready);
+            let ready = started.get(&shortfall.spec).copied().unwrap_or(fleet.ready());
             let present = Shortfall {
                 soon: (now, 0),
                 ..shortfall.clone()

@@ -155,7 +155,7 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
         photos: stopped.speed.photos_in(spares.within.saturating_sub(ready)),
         price,
     };
-    let cold = ready.unwrap_or(policy.ready);
+    let cold = ready.unwrap_or(fleet.ready());
     let slack = if fleet.stopped.is_empty() {
         SLACK
     } else {

@@ -92,13 +92,9 @@ impl Want {
     }
 }
 
-/// How many machines a plan has requested so far, by pool and by instance type. Counts only pools in which the number
-/// of machines is limited.
+/// How many machines a plan has requested so far, in pools in which their number is limited.
 #[derive(Debug, Default)]
-pub(super) struct Requested {
-    pools: BTreeMap<Pool, u32>,
-    types: BTreeMap<String, u32>,
-}
+pub(super) struct Requested(BTreeMap<Pool, u32>);
 
 impl Requested {
     /// How many more machines of a pool may be requested.
@@ -106,21 +102,16 @@ impl Requested {
         if !offer.is_limited() {
             return u32::MAX;
         }
-        let before = self.pools.get(offer.pool).copied();
-        if before.is_none() && !offer.committed && self.pools.len() >= PROBES {
+        let before = self.0.get(offer.pool).copied();
+        if before.is_none() && !offer.committed && self.0.len() >= PROBES {
             return 0;
         }
-        let of_type = offer.of_type.map_or(u32::MAX, |max| {
-            let asked = self.types.get(&offer.pool.instance_type);
-            max.saturating_sub(asked.copied().unwrap_or(0))
-        });
-        offer.max.saturating_sub(before.unwrap_or(0)).min(of_type)
+        offer.max.saturating_sub(before.unwrap_or(0))
     }
 
     fn record(&mut self, offer: &Offer, machines: u32) {
         if offer.is_limited() {
-            *self.pools.entry(offer.pool.clone()).or_default() += machines;
-            *self.types.entry(offer.pool.instance_type.clone()).or_default() += machines;
+            *self.0.entry(offer.pool.clone()).or_default() += machines;
         }
     }
 }
@@ -346,13 +337,19 @@ impl Spread<'_, '_> {
         let price = offer.hourly(machines);
         match self.want {
             Want::Machines(_) => price.0,
-            Want::Rate(_, lasts) => cost(price, lasts),
+            Want::Rate(_, lasts) => {
+                // More photos may come. So what the machines can do beyond the rate is worth half of its least cost.
+                let surplus = (offer.rate() * u128::from(machines))
+                    .saturating_sub(left)
+                    .min(left);
+                let worth = surplus * u128::from(lasts) / RATE * u128::from(self.offers[0].total) / 2_000;
+                cost(price, lasts).saturating_sub(u64::try_from(worth).unwrap_or(u64::MAX))
+            }
             Want::Photos { lasts, .. } => {
                 let photos = left * u128::from(lasts) / RATE;
                 let photos = photos * u128::from(offer.rank(self.policy)) / 1_000;
-                let waits = u128::from(offer.ready) * u128::from(self.policy.keep) / u128::from(WHOLE);
-                let idle = offer.ready.saturating_add(waits as u64);
-                cost(price, idle).saturating_add(u64::try_from(photos).unwrap_or(u64::MAX))
+                cost(price, offer.overhead(self.policy))
+                    .saturating_add(u64::try_from(photos).unwrap_or(u64::MAX))
             }
         }
     }

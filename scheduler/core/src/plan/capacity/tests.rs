@@ -22,6 +22,7 @@ mod choice;
 mod kept;
 mod patient;
 mod quotas;
+mod real_work;
 mod resized;
 mod sizes;
 mod worth;
@@ -111,6 +112,8 @@ fn fleet(due: &[(Option<Time>, u64)]) -> Fleet {
         recogniser: "shelf".into(),
         resources: Resources::default(),
         due: due.to_vec(),
+        is_upload: Default::default(),
+        slower: Default::default(),
     };
     Fleet {
         control: Control {
@@ -139,6 +142,8 @@ fn unit(pool: Pool, ready: Time) -> Unit {
         over: None,
         paid_for_until: ready,
         price: MicroUsd(60_000),
+        fewer_slots: Default::default(),
+        oldest: Default::default(),
     }
 }
 

@@ -1,8 +1,6 @@
 //! When caps make photos late, this module estimates which machines the policy would buy without the caps. The estimate
 //! is only shown to users; the plan itself never exceeds a cap.
 
-use std::sync::Arc;
-
 use super::pick::{Obstacle, obstacle, pick};
 use super::{Buy, Capped, shortfall};
 use crate::plan::fleet::{Fleet, Unit};
@@ -61,8 +59,8 @@ pub fn uncapped(now: Time, fleet: &Fleet) -> Option<Uncapped> {
     let cap = made_smaller.or_else(|| shortfalls.iter().find_map(stops))?;
     let late = shortfall::late(now, &with(now, fleet, &bought));
     let photos = late.iter().map(|shortfall| shortfall.count()).sum();
-    // Do not report the cap on machines of a new image version: it ends by itself when the first of them joins.
-    if photos == 0 || cap == Capped::Canary {
+    // Do not report the cap on machines of a new image version, nor the rate of launches: they end by themselves.
+    if photos == 0 || matches!(cap, Capped::Canary | Capped::Rate) {
         return None;
     }
     let (some, all) = (
@@ -93,15 +91,10 @@ pub(super) fn with(now: Time, fleet: &Fleet, buys: &[Buy]) -> Fleet {
     after
 }
 
-/// The same fleet in an account without quotas, and as if all types were measured. An unmeasured type gets one machine
-/// at first, which would make any limit look nearly enough.
+/// The same fleet in an account without quotas.
 pub(super) fn without_quotas(fleet: &Fleet) -> Fleet {
     let mut free = fleet.clone();
     free.quotas.clear();
-    let speeds = Arc::make_mut(&mut free.market).speeds.values_mut();
-    for speed in speeds.flat_map(|pools| pools.values_mut()) {
-        speed.max_machines = None;
-    }
     free
 }
 

@@ -10,15 +10,15 @@
 //! [`works_for`] computes this time. [`worthwhile`] finds the purchase with the least sum. It also considers that
 //! machines are bought whole, that some exist already, and that their prices differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::headroom::Headroom;
+use super::launches::alone;
 use super::offers::{Offer, best_of_each_size, offers_for};
-use super::pick::alone;
 use super::shortfall::{RATE, Shortfall};
 use super::spread::{CostLimit, Want};
 use crate::limits::{BILLED_MIN, MACHINES_MAX};
-use crate::plan::fleet::{Fleet, Forecast, Need};
+use crate::plan::fleet::{Fleet, Forecast, Need, Unit};
 use crate::plan::market::Speed;
 use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
@@ -33,6 +33,9 @@ const MINUTE: u64 = 60 * SECOND;
 /// most halve the processing time, which raises the cost by at most about a quarter.
 const RAISED_MAX: u64 = 4;
 
+/// Photos that keep coming are expected to do so for this many µs.
+const STREAM_LASTS: u64 = 3 * MINUTE;
+
 /// The best time in µs for new machines to spend on the waiting photos, if they take `ready` µs to boot. It is never
 /// below the minimum billed time. `None` if finishing sooner has no value.
 pub fn works_for(fleet: &Fleet, need: &Need, ready: u64) -> Option<u64> {
@@ -45,10 +48,13 @@ pub fn works_for(fleet: &Fleet, need: &Need, ready: u64) -> Option<u64> {
 }
 
 /// What a thousand photos cost on the cheapest machine, and what it is worth to have them one minute sooner, both in
-/// millionths of USD.
+/// millionths of USD. While the photos' time is a mere guess, only deadlines count: the first machines will tell.
 fn minute(fleet: &Fleet, need: &Need) -> (u64, u64) {
-    let machines = speeds(fleet, need).map(|speed| speed.machine.0);
-    let costs = machines.min().unwrap_or(0);
+    let costs = least(fleet, need, |speed| speed.machine.0);
+    let learning = fleet.market.learning.get(&need.recogniser);
+    if learning.is_some_and(|learning| learning.is_guess) && need.slower == 0 {
+        return (costs, 0);
+    }
     let own = fleet.urgency.minutes.get(&need.env).copied();
     let worth = own.or(fleet.control.policy.minute).map(|minute| minute.0);
     let share = costs.saturating_mul(MINUTE_SHARE).div_ceil(u64::from(WHOLE));
@@ -83,31 +89,86 @@ pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
     expected.min(need.photos())
 }
 
-/// Speeds and costs of the photos in all pools that can run them.
-fn speeds<'a>(fleet: &'a Fleet, need: &Need) -> impl Iterator<Item = &'a Speed> {
-    fleet
-        .market
-        .speeds
-        .get(&need.recogniser)
-        .into_iter()
-        .flat_map(|pools| pools.values())
+/// The least of some figure, over all pools that can run the photos.
+fn least(fleet: &Fleet, need: &Need, of: impl Fn(&Speed) -> u64) -> u64 {
+    let speeds = fleet.market.speeds_for(&need.recogniser, Some(&need.resources));
+    let best = speeds.and_then(|speeds| speeds.values().min_by_key(|speed| of(speed)));
+    best.map_or(0, |speed| of(&speed.slowed(need.slower)))
 }
 
 /// µs from the start to the end of one photo, in the pool where this time is shortest.
 pub fn one_photo(fleet: &Fleet, need: &Need) -> u64 {
-    let slots = speeds(fleet, need).map(|speed| speed.us_per_photo.saturating_mul(speed.slots.into()));
-    slots.min().unwrap_or(0)
+    least(fleet, need, Speed::in_slot)
 }
 
-/// Photos that wait, and the machines for them. Rates are in photos per 10^12 µs.
-#[derive(Clone, Copy, Debug, Default)]
+/// The photos of a spec, and the machines that there are for them. Rates are in photos per 10^12 µs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Queue {
-    /// Number of photos that wait or are expected.
-    pub photos: u64,
+    /// Number of photos that have not ended, or are expected within seconds.
+    photos: u64,
     /// The rate at which photos keep coming.
-    pub comes: u64,
-    /// The rate that present and coming machines have left for these photos, after photos that are due earlier.
-    pub rate: u128,
+    comes: u128,
+    /// The rate that present and coming machines have for these photos.
+    rate: u128,
+    /// Mean cost of a thousand photos on these machines, in millionths of USD.
+    costs: u128,
+    /// How many of the photos, and of those that come during a boot, lack a slot.
+    pub unslotted: u64,
+}
+
+impl Queue {
+    /// `left`: the rate that machines have left after photos that are due earlier, if that is known. Even without any,
+    /// the spec gets an equal share of the machines.
+    pub fn of(fleet: &Fleet, need: &Need, left: Option<u128>) -> Queue {
+        let (mut rate, mut money, mut slots) = (0, 0, 0u64);
+        let mut sharing = BTreeSet::new();
+        let stays = |unit: &&Unit| !unit.leaves && !super::overpriced::is_overpriced(fleet, &unit.pool);
+        for unit in fleet.units.iter().filter(stays) {
+            let Some(us) = unit.speeds.get(&need.spec) else {
+                continue;
+            };
+            let own = RATE / u128::from((*us).max(1));
+            // The cluster pays nothing for machines that are in no pool.
+            let speed = need.speed_in(&fleet.market, &unit.pool);
+            money += own * u128::from(speed.map_or(0, |speed| speed.total().0));
+            rate += own;
+            slots += u64::from(unit.slots_for(need.spec));
+            sharing.extend(unit.speeds.keys().copied());
+        }
+        let others = fleet
+            .needs
+            .iter()
+            .filter(|other| other.spec != need.spec && sharing.contains(&other.spec));
+        // A machine that drains finishes the photos that it has begun.
+        let drains = |unit: &&Unit| unit.leaves && unit.oldest.is_some_and(|(spec, _)| spec == need.spec);
+        let begun = fleet
+            .units
+            .iter()
+            .filter(drains)
+            .map(|unit| unit.held.min(unit.slots_for(need.spec).into()));
+        let free = slots.saturating_sub(others.map(Need::photos).sum()) + begun.sum::<u64>();
+        let comes = u128::from(coming(fleet).get(&need.spec).copied().unwrap_or(0));
+        let photos = need.photos() + soon(fleet, need);
+        let while_booting = u64::try_from(comes * u128::from(fleet.ready()) / RATE);
+        Queue {
+            photos,
+            comes,
+            rate: left.unwrap_or(0).max(rate / sharing.len().max(1) as u128),
+            costs: money / rate.max(1),
+            unslotted: photos
+                .saturating_add(while_booting.unwrap_or(u64::MAX))
+                .saturating_sub(free),
+        }
+    }
+
+    /// Takes away the machines with more slots than there are photos for them, as far as the sizes allow. Returns how many
+    /// slots a purchase may have.
+    pub(super) fn drop_too_large(&self, offers: &mut Vec<Offer>) -> u64 {
+        let smallest = offers.iter().map(|offer| offer.speed.slots).min().unwrap_or(0);
+        let slots = self.unslotted.max(smallest.max(2).into());
+        offers.retain(|offer| offer.committed || u64::from(offer.speed.slots) <= slots);
+        slots
+    }
 }
 
 /// Machines that are worth their cost because photos are done sooner.
@@ -121,18 +182,14 @@ pub struct Worthwhile {
 
 /// The purchase with the lowest total cost: processing the photos, the new machines' boot and idle time, and the
 /// photos' waiting time. `None` if buying nothing is cheapest.
-pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Option<Worthwhile> {
+pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, queue: Queue) -> Option<Worthwhile> {
+    if queue.unslotted == 0 {
+        return None;
+    }
     let room = Headroom::new(now, fleet);
-    let (offers, _) = offers_for(now, fleet, need.spec, &room.free);
-    // Machines for photos that keep coming will work for long, so their boots hardly matter.
-    let there = fleet.units.iter().filter(|unit| !unit.leaves);
-    let speeds = there.filter_map(|unit| unit.speeds.get(&need.spec));
-    let rate: u128 = speeds.map(|us| RATE / u128::from((*us).max(1))).sum();
-    let lacking = u128::from(queue.comes).saturating_sub(rate);
-    // Even if photos with earlier deadlines fill the machines, assume that this spec gets an equal share of their rate.
-    queue.rate = queue.rate.max(rate / fleet.needs.len().max(1) as u128);
-    let least = |offer: &Offer| u32::try_from(lacking / offer.rate().max(1)).ok();
-    CostModel::new(fleet, need, queue).best(&offers, &room, need.env, least)
+    let (mut offers, _) = offers_for(now, fleet, need.spec, &room.free);
+    queue.drop_too_large(&mut offers);
+    CostModel::new(fleet, need, queue).best(&offers, &room, need.env, |_| Some(0))
 }
 
 /// Like [`worthwhile`], but buys at least enough machines to meet a deadline. `want` is the work that the new machines
@@ -146,16 +203,12 @@ pub fn in_time(
     want: Want,
 ) -> Option<Worthwhile> {
     let need = fleet.needs.iter().find(|need| need.spec == shortfall.spec)?;
-    let queue = Queue {
-        photos: shortfall.count().saturating_add(shortfall.soon.1),
-        ..Queue::default()
-    };
-    let model = CostModel::new(fleet, need, queue);
-    // If quotas or the limit on unmeasured types leave too little of the cheap pools, all sizes must help. One size that
-    // is enough by itself may be very dear.
+    let model = CostModel::new(fleet, need, shortfall.queue);
+    // If quotas leave too little of the cheap pools, all sizes must help. One size that is enough by itself may be very
+    // dear.
     let first = offers.iter().find(|offer| !offer.committed)?;
     let is_enough = |offer: &Offer| {
-        let machines = offer.of_type.unwrap_or(u32::MAX).min(room.free.machines(offer));
+        let machines = room.free.machines(offer);
         machines == u32::MAX || u128::from(machines).saturating_mul(want.done_by(offer)) >= want.whole()
     };
     if !offers
@@ -167,8 +220,9 @@ pub fn in_time(
     let least = |offer: &Offer| {
         let machines = want.whole().checked_add(want.done_by(offer).checked_sub(1)?)? / want.done_by(offer);
         let machines = u32::try_from(machines)
+            .map(|machines| machines.min(model.useful(offer)))
             .ok()
-            .filter(|machines| *machines <= offer.max_machines())?;
+            .filter(|machines| *machines <= offer.max)?;
         (room.fit(shortfall.env, alone(offer, machines)).0.count == machines).then_some(machines)
     };
     match model.minute {
@@ -180,32 +234,24 @@ pub fn in_time(
 /// Computes what a queue of photos costs, waiting included, if a number of machines is bought for it.
 struct CostModel<'a> {
     policy: &'a BuyingPolicy,
-    photos: u128,
-    /// Photos that present and coming machines do in 10^12 µs.
-    rate: u128,
-    /// Cost of a thousand photos on the cheapest present or coming machine, in millionths of USD.
-    costs: u128,
+    queue: Queue,
     /// Value of having a thousand photos one minute sooner, in millionths of USD.
     minute: u128,
 }
 
 impl CostModel<'_> {
     fn new<'a>(fleet: &'a Fleet, need: &Need, queue: Queue) -> CostModel<'a> {
-        let speeds = fleet.market.speeds.get(&need.recogniser);
-        let there = fleet.units.iter();
-        let there = there.filter(|unit| !unit.leaves && unit.speeds.contains_key(&need.spec));
-        // The cluster pays nothing for machines that are in no pool.
-        let costs = there.map(|unit| {
-            let speed = speeds.and_then(|all| all.get(&unit.pool));
-            speed.map_or(0, |speed| speed.total().0)
-        });
         CostModel {
             policy: &fleet.control.policy,
-            photos: queue.photos.into(),
-            rate: queue.rate,
-            costs: costs.min().unwrap_or(0).into(),
+            queue,
             minute: minute(fleet, need).1.into(),
         }
+    }
+
+    /// The number of machines of a pool with which each photo has a slot.
+    fn useful(&self, offer: &Offer) -> u32 {
+        let machines = self.queue.unslotted.div_ceil(offer.speed.slots.max(1).into());
+        machines.min(MACHINES_MAX as u64) as u32
     }
 
     /// The size and number of machines with the lowest total cost; `None` if buying nothing is cheapest. The caps may
@@ -220,10 +266,7 @@ impl CostModel<'_> {
     ) -> Option<Worthwhile> {
         let best = |offer: &Offer| {
             // Machines beyond the quota would come from dearer pools. The next round decides whether those are worth it.
-            let mut many = offer
-                .max_machines()
-                .min(room.free.machines(offer))
-                .min(MACHINES_MAX as u32);
+            let mut many = offer.max.min(room.free.machines(offer)).min(self.useful(offer));
             let mut few = least(offer)?.min(many);
             // With more machines the cost first falls and then rises. Find the minimum by binary search.
             while few < many {
@@ -245,22 +288,45 @@ impl CostModel<'_> {
         (machines.machines > 0).then_some(machines)
     }
 
-    /// The cost with `machines` new machines of a row's pool, in billionths of USD.
+    /// The cost with `machines` new machines of a row's pool, in billionths of USD. It follows the queue as a fluid, through
+    /// the times in which the rates stay the same.
     fn with(&self, offer: &Offer, machines: u32) -> u128 {
-        let ready = u128::from(offer.ready);
+        let Queue { comes, rate: old, .. } = self.queue;
         let new = offer.rate() * u128::from(machines);
-        let Some(ends) = (self.photos * RATE + new * ready).checked_div(self.rate + new) else {
-            return u128::MAX;
-        };
-        let works = ends.saturating_sub(ready);
-        // Sum the waiting times of all photos. Present and coming machines count as working from now until `ends`, so
-        // their photos wait `ends / 2` on average. New machines start at `ready`, so their photos wait `(ready + ends)
-        // / 2`.
-        let waits = (self.rate * ends).saturating_mul(ends) + (new * works).saturating_mul(ends + ready);
-        let waits = (waits / (2 * RATE)).saturating_mul(self.minute) / u128::from(MINUTE);
-        let photos = self.rate * ends / RATE * self.costs + new * works / RATE * u128::from(offer.total);
-        let idle = offer.ready.saturating_mul(u64::from(self.policy.keep)) / u64::from(WHOLE);
-        let boots = u128::from(cost(offer.hourly(machines), offer.ready.saturating_add(idle)));
-        (boots * 1_000 + photos).saturating_add(waits)
+        let stream = if comes > 0 { STREAM_LASTS } else { 0 };
+        // The queue is in photos times `RATE`, which is a rate times µs. So is the work of old and new machines.
+        let (mut queue, mut at) = (u128::from(self.queue.photos) * RATE, 0);
+        let (mut waits, mut by_old, mut by_new) = (0u128, 0u128, 0u128);
+        for until in [offer.ready.min(stream), offer.ready.max(stream), u64::MAX] {
+            let comes = if at < stream { comes } else { 0 };
+            let new = if at >= offer.ready { new } else { 0 };
+            let (span, rate) = (u128::from(until - at), old + new);
+            let drained = queue.checked_div(rate.saturating_sub(comes));
+            if until == u64::MAX && drained.is_none() {
+                return u128::MAX;
+            }
+            let busy = drained.map_or(span, |drained| drained.min(span));
+            let after = (queue + comes * busy).saturating_sub(rate * busy);
+            waits = waits.saturating_add(((queue + after) / 2_000_000).saturating_mul(busy) / 1_000_000);
+            // Without a queue, only the machines stay that the arriving photos need.
+            let rest = if comes > 0 { span - busy } else { 0 };
+            let kept = comes
+                .saturating_sub(old)
+                .next_multiple_of(offer.rate().max(1))
+                .min(new);
+            by_old += old * busy + old.min(comes) * rest;
+            by_new += new * busy + kept * rest;
+            (queue, at) = (after, until);
+        }
+        let waits = waits.saturating_mul(self.minute) / u128::from(MINUTE);
+        // Slots that get no photo cost as much as the others.
+        let slots = u128::from(machines) * u128::from(offer.speed.slots);
+        let by_new = by_new / 1_000_000 * slots.max(1) / slots.min(self.queue.unslotted.into()).max(1);
+        let photos =
+            (by_old / 1_000_000 * self.queue.costs).saturating_add(by_new.saturating_mul(offer.total.into()));
+        let boots = u128::from(cost(offer.hourly(machines), offer.overhead(self.policy)));
+        (boots * 1_000)
+            .saturating_add(photos / 1_000_000)
+            .saturating_add(waits)
     }
 }

@@ -81,7 +81,7 @@ impl State {
         let Some(env) = env else { return Ok(()) };
         if let Err(refusal) =
             self.check_one_more("spec", SPECS_MAX, self.specs.table.len(), || specs().count())
-            && self.known_spec(env, &open.spec).is_none()
+            && self.known_spec(env, open).is_none()
         {
             return Err(refusal);
         }

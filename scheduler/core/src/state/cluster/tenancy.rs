@@ -6,7 +6,7 @@ use crate::policy::bill::cost;
 use crate::policy::environment::EnvRule;
 use crate::state::State;
 use crate::state::fleet::launches::LaunchSpec;
-use crate::types::{EnvId, MicroUsd, SpecId, Time, WorkerId};
+use crate::types::{EnvId, InstanceId, MicroUsd, SpecId, Time, WorkerId};
 
 impl State {
     /// The policy's rule for an environment, if it has one.
@@ -20,6 +20,16 @@ impl State {
         self.rule(env).is_none_or(|rule| rule.allows(region))
     }
 
+    /// True if an environment's uploads are read only in the region of the file store. Regions in its rule replace that
+    /// limit.
+    pub fn keeps_uploads(&self, env: EnvId) -> bool {
+        let may_leave = self
+            .control
+            .stored()
+            .is_some_and(|control| control.policy.uploads_may_leave);
+        !may_leave && self.rule(env).is_none_or(|rule| rule.regions.is_empty())
+    }
+
     /// True if a worker with this description is able and allowed to run photos of the spec now.
     pub fn may_run(&self, worker: &Join, spec: SpecId) -> bool {
         let Some(home) = self.specs.home(spec) else {
@@ -27,8 +37,16 @@ impl State {
         };
         let record = self.specs.get(spec);
         let is_held = |record: &Spec| record.held_until.is_some() && self.held_until(spec).is_some();
+        // A worker that was not bought stands where its operator wants it.
+        let is_away = |record: &Spec| {
+            let is_bought = || self.machines.get(&InstanceId(worker.name.clone())).is_some();
+            record.is_upload && worker.pool.region != record.region && self.keeps_uploads(home) && is_bought()
+        };
         record.is_some_and(|record| {
-            worker.could_run(record) && !is_held(record) && self.recognisers.gets_photos(record)
+            worker.could_run(record)
+                && !is_held(record)
+                && !is_away(record)
+                && self.recognisers.gets_photos(record)
         }) && self.allows(home, &worker.pool.region)
     }
 

@@ -5,9 +5,11 @@ use serde::{Deserialize, Serialize};
 use crate::command::AheadReason;
 use crate::event::{Event, Fact};
 use crate::policy::HOUR;
+use crate::records::Added;
+use crate::state::fleet::spend::Uploaded;
 use crate::state::{State, Termination};
-use crate::types::{EnvId, InstanceId, Market, Pool};
-use crate::version::SLEEP;
+use crate::types::{EnvId, InstanceId, Market, Pool, Time};
+use crate::version::{REAL_WORK, SLEEP};
 
 /// What has happened to an environment's photos and machines since the cluster runs at version [`SLEEP`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +26,9 @@ pub struct Totals {
     pub reclaimed: u64,
     /// How much more the booked machine time would have cost on demand, in millionths of USD.
     pub spot_saved: u64,
+    /// Photos that were uploaded since the cluster runs at version [`REAL_WORK`].
+    #[serde(default, with = "Added::<16, 36>")]
+    pub uploaded: Uploaded,
 }
 
 impl State {
@@ -71,6 +76,19 @@ impl State {
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Counts an upload of this many bytes, for the estimate of the bill.
+    pub(crate) fn count_upload(&mut self, env: EnvId, at: Time, bytes: u64) {
+        if self.version() >= REAL_WORK {
+            let uploaded = Uploaded {
+                photos: 1,
+                bytes,
+                kb_hours: bytes.div_ceil(1_000) * (self.uploads.settings(env).retention / HOUR),
+            };
+            self.totals_mut(env).uploaded += uploaded;
+            self.spend.record_upload(at, uploaded);
         }
     }
 

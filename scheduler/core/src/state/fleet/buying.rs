@@ -5,7 +5,7 @@
 use super::control::Brake;
 use super::launches::{ClosureReason, Launch, LaunchSpec, Outcome};
 use super::machines::{EndReason, Machine};
-use crate::command::{AheadReason, Buy, PriceFlip, Release, Scale, Sizing};
+use crate::command::{AheadReason, Buy, PriceFlip, Release, ReleaseGrounds, Scale, Sizing};
 use crate::event::Fact;
 use crate::limits::{
     CHOICES_PER_LAUNCH_MAX, DRAINS_PER_PLAN_MAX, LAUNCH_VALID, LAUNCHES_PER_PLAN_MAX, MACHINES_MAX,
@@ -266,7 +266,7 @@ impl State {
         context.emit(EnvId::default(), None, fact);
     }
 
-    /// Releases a machine: drains it, and marks it to be terminated if it holds no photos. Returns false if the machine
+    /// Releases a machine: drains it, and marks it to be terminated if it holds no photos, or only stragglers. Returns false if the machine
     /// is ending already or has ended, or if a freeze forbids its release.
     pub(crate) fn release_machine(&mut self, context: &mut Context, release: &Release) -> bool {
         let at = context.at;
@@ -293,7 +293,8 @@ impl State {
             if standing == Some(SessionState::Active) {
                 let _ = self.worker_drain(context, worker);
             }
-            if self.runs.held_by(worker) > 0 {
+            let moves = matches!(release.grounds, ReleaseGrounds::Stragglers { .. });
+            if self.runs.held_by(worker) > 0 && !moves {
                 return true;
             }
         }

@@ -93,7 +93,8 @@ impl PoolRecord {
         Some(joined.saturating_add(self.load_p90()))
     }
 
-    fn load_p90(&self) -> u64 {
+    /// How long a new machine takes to load the model, in µs.
+    pub(crate) fn load_p90(&self) -> u64 {
         p90(self.warmed.iter().map(|one| one.load)).unwrap_or(0)
     }
 

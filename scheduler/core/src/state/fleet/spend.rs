@@ -34,6 +34,28 @@ pub struct Hour {
     pub photos: u64,
     /// The cost of this hour according to the cloud's bill, in millionths of USD, if it is known.
     pub billed: Option<u64>,
+    /// Photos that were uploaded in this hour.
+    #[serde(default, with = "crate::records::Added::<16, 37>")]
+    pub uploaded: Uploaded,
+}
+
+/// Uploaded photos, for the estimate of the bill.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uploaded {
+    /// Their number.
+    pub photos: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// The kB of each, times the hours for which it is kept.
+    pub kb_hours: u64,
+}
+
+impl std::ops::AddAssign for Uploaded {
+    fn add_assign(&mut self, more: Uploaded) {
+        self.photos += more.photos;
+        self.bytes = self.bytes.saturating_add(more.bytes);
+        self.kb_hours = self.kb_hours.saturating_add(more.kb_hours);
+    }
 }
 
 impl Hour {
@@ -127,6 +149,13 @@ impl Spend {
     pub(crate) fn record_photos(&mut self, at: Time, photos: u64) {
         if let Some(record) = self.of(hour_of(at)) {
             record.photos = record.photos.saturating_add(photos);
+        }
+    }
+
+    /// Counts an upload in the hour of `at`.
+    pub(crate) fn record_upload(&mut self, at: Time, uploaded: Uploaded) {
+        if let Some(record) = self.of(hour_of(at)) {
+            record.uploaded += uploaded;
         }
     }
 

@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Join, Pushed, Spec};
+use crate::command::{Join, Open, Pushed, Spec};
 use crate::limits::{INSTALLED_KEPT, VERSIONS_MAX};
 use crate::records::table::Table;
 use crate::reply::CommandError;
@@ -374,9 +374,28 @@ impl State {
             }))
     }
 
+    /// Like [`Self::complete_spec`], and notes whether the job's photos are uploads of a known region.
+    pub(crate) fn spec_of<'a>(
+        &self,
+        env: EnvId,
+        open: &'a Open,
+        visit: Option<&str>,
+    ) -> Result<Cow<'a, Spec>, CommandError> {
+        let mut spec = self.complete_spec(env, &open.spec, visit)?;
+        let is_upload = || {
+            open.photos
+                .get(0)
+                .is_some_and(|uri| uri.starts_with(rebound_proto::UploadUri::PREFIX))
+        };
+        if !spec.region.is_empty() && self.version() >= crate::version::REAL_WORK && is_upload() {
+            spec.to_mut().is_upload = true;
+        }
+        Ok(spec)
+    }
+
     /// The id of the spec that a job would get now, if another job has it already.
-    pub(crate) fn known_spec(&self, env: EnvId, asked: &Spec) -> Option<crate::types::SpecId> {
-        self.specs.find(env, &*self.complete_spec(env, asked, None).ok()?)
+    pub(crate) fn known_spec(&self, env: EnvId, open: &Open) -> Option<crate::types::SpecId> {
+        self.specs.find(env, &*self.spec_of(env, open, None).ok()?)
     }
 
     /// The version that `NAME` or `NAME@PREFIX` means in an environment, as `NAME@PREFIX`; empty if it is no pushed one.

@@ -71,7 +71,7 @@ impl State {
                 .unwrap_or_default()
         });
         let mut spec = spec.map_or_else(
-            || self.complete_spec(env, &open.spec, of_visit.as_deref()),
+            || self.spec_of(env, open, of_visit.as_deref()),
             |spec| Ok(Cow::Owned(spec)),
         )?;
         self.check_job_quota(env)?;

@@ -405,6 +405,9 @@ impl State {
     /// Records the photo of a new job, if it has one.
     pub(crate) fn record_photo(&mut self, context: &Context, env: EnvId, job: JobId, open: &Open) {
         if let Some(sent) = open.photo.as_deref().cloned() {
+            if let Some(file) = sent.file {
+                self.count_upload(env, context.at, file.id.bytes.into());
+            }
             let photo = VisitPhoto {
                 sent,
                 job,

@@ -81,6 +81,7 @@ fn signal(fact: &Fact) -> Signal {
                         | AheadReason::Burst { .. }
                         | AheadReason::Visit
                         | AheadReason::Canary
+                        | AheadReason::Try
                 )
             ) =>
         {
@@ -306,7 +307,7 @@ impl World {
             .find(|unit| unit.machine.as_ref() == Some(machine))?;
         let policy = &fleet.control.policy;
         let ready = fleet.pools.get(&unit.pool).and_then(|pool| pool.ready_p90());
-        let ready = ready.unwrap_or(policy.ready);
+        let ready = ready.unwrap_or(fleet.ready());
         let is_over = fleet
             .last_work
             .is_some_and(|at| now.0.saturating_sub(at.0) > ready);

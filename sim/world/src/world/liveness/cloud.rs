@@ -60,6 +60,7 @@ impl BrokenCloud {
             lag: SECOND,
             capacity: 200,
             quota: case.quota,
+            fills_in_order: false,
         };
         BrokenCloud {
             inner: SimCloud::new(behaviour, root.branch("cloud calls")),

@@ -116,12 +116,6 @@ fn what_it_takes_to_have_no_caps_is_told_while_they_make_photos_late() {
     let then = uncapped(NOW, &fleet).expect("they still are");
     assert_eq!(then.cap, Capped::Instances);
     assert!(then.instances.abs_diff(wanted.into()) <= 1, "{then:?}");
-    // The limit on machines of an unmeasured type does not make the caps look nearly enough.
-    let speeds = Arc::make_mut(&mut fleet.market).speeds.values_mut();
-    speeds
-        .flat_map(|pools| pools.values_mut())
-        .for_each(|speed| speed.max_machines = Some(5));
-    assert_eq!(uncapped(NOW, &fleet), Some(then));
     // A freeze stops all launches, so `lifted` does not blame a cap for the late photos.
     fleet.control.frozen = Some(Freeze {
         by: "ann".into(),
@@ -154,6 +148,7 @@ fn each_deadline_is_met_and_the_tightest_decides() {
             photos: 0,
             missing,
             sooner: None,
+            queue: Default::default(),
         };
         let (rate, due) = shortfall.rate(NOW, MINUTE, 0, 3 * MINUTE);
         (

@@ -88,6 +88,15 @@ fn dry(fleet: &mut Fleet, region: &str) {
 }
 
 #[test]
+fn the_download_of_a_new_worker_counts_against_another_region() {
+    let mut fleet = two_regions(500, Some(20_000), Locality::default());
+    Arc::make_mut(&mut fleet.market).home.region = HOME.into();
+    assert_eq!(region(&fleet).as_deref(), Some(AWAY));
+    fleet.control.policy.download_mb = Some(430);
+    assert_eq!(region(&fleet).as_deref(), Some(HOME));
+}
+
+#[test]
 fn photos_of_a_new_recogniser_raise_no_alarm_before_the_market_knows_it() {
     let mut new = fleet(&[(Some(later(180)), 100)]);
     Arc::make_mut(&mut new.market).speeds.clear();

@@ -108,14 +108,11 @@ fn a_small_burst_gets_a_small_spare() {
 }
 
 #[test]
-fn a_spare_of_an_unmeasured_type_is_bought_once_and_stopped() {
+fn a_spare_is_bought_once_and_stopped() {
     let mut fleet = Fleet {
         market: sizes::wants(0).market,
         ..keeping(12, 80, 10)
     };
-    for speeds in Arc::make_mut(&mut fleet.market).speeds.values_mut() {
-        speeds.values_mut().for_each(|speed| speed.max_machines = Some(1));
-    }
     let first = plan(&fleet);
     assert_eq!(bought(&first), [(1, Market::OnDemand, vec!["a"])]);
     let wanted = &first.buy[0].wanted;

@@ -105,15 +105,3 @@ fn photos_get_only_machines_that_hold_them() {
         ShortageCause::NoPool
     );
 }
-
-#[test]
-fn the_advised_quota_is_the_same_before_speeds_are_measured() {
-    let mut fleet = limited(30_000, [5, 3]);
-    let measured = quota_use(NOW, &fleet).quotas;
-    let speeds = Arc::make_mut(&mut fleet.market).speeds.values_mut();
-    speeds
-        .flat_map(|pools| pools.values_mut())
-        .for_each(|speed| speed.max_machines = Some(1));
-    assert_eq!(quota_use(NOW, &fleet).quotas, measured);
-    assert!(measured[0].1 > Some(200));
-}

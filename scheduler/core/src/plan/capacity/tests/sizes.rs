@@ -1,28 +1,25 @@
-//! Which sizes are bought: large machines for much work, small ones for the rest, and types that were never measured.
+//! Which sizes are bought: large machines for much work, and small ones for the rest.
 
 use super::*;
 use crate::policy::schedule::Schedule;
 
 /// An instance type on which a photo takes eight seconds of one vCPU.
-struct Kind {
-    name: &'static str,
-    vcpus: u32,
+pub(super) struct Kind {
+    pub name: &'static str,
+    pub vcpus: u32,
     /// Spot price in zone `a`, in millionths of USD an hour; zone `b` costs a thousandth more.
-    price: u64,
-    max: Option<u32>,
+    pub price: u64,
 }
 
-const LARGE: Kind = Kind {
+pub(super) const LARGE: Kind = Kind {
     name: "m4.10xlarge",
     vcpus: 40,
     price: 400_000,
-    max: None,
 };
-const SMALL: Kind = Kind {
+pub(super) const SMALL: Kind = Kind {
     name: "m4.large",
     vcpus: 2,
     price: 20_000,
-    max: None,
 };
 
 pub(super) fn pool_of(name: &str, zone: &str, market: Market) -> Pool {
@@ -32,7 +29,7 @@ pub(super) fn pool_of(name: &str, zone: &str, market: Market) -> Pool {
     }
 }
 
-fn sells(kinds: &[Kind]) -> Arc<Prices> {
+pub(super) fn sells(kinds: &[Kind]) -> Arc<Prices> {
     let mut market = Prices {
         heard: NOW,
         ..Prices::default()
@@ -56,7 +53,6 @@ fn sells(kinds: &[Kind]) -> Arc<Prices> {
                     slots: kind.vcpus,
                     us_per_photo,
                     machine: MicroUsd(price * us_per_photo / 3_600_000),
-                    max_machines: kind.max,
                     ..Speed::default()
                 };
                 speeds.insert(pool, speed);
@@ -170,85 +166,6 @@ fn machines_of_one_size_are_bought_where_they_are_cheap_though_others_would_be_r
     assert_eq!(types(&scale), [("m4.large", 20)]);
     assert!(scale.buy.iter().all(|buy| buy.wanted.market == Market::Spot));
     assert_eq!(scale.buy.len(), 2, "one for each zone");
-}
-
-#[test]
-fn a_type_that_was_never_measured_is_tried_with_one_machine_in_all_pools_together() {
-    let mut fleet = wants(8_000);
-    let unknown = Kind {
-        name: "c5.xlarge",
-        vcpus: 4,
-        price: 10_000,
-        max: Some(1),
-    };
-    fleet.market = sells(&[unknown, LARGE]);
-    let scale = plan(&fleet);
-    assert_eq!(types(&scale), [("c5.xlarge", 1), ("m4.10xlarge", 2)]);
-    // Two specs of two environments do not lead to a second machine of the unmeasured type.
-    let mut two = fleet.clone();
-    let other = Need {
-        spec: SpecId(6),
-        env: EnvId(2),
-        ..two.needs[0].clone()
-    };
-    two.needs.push(other);
-    let tried = |scale: &Scale| {
-        let of = types(scale).into_iter().filter(|(name, _)| *name == "c5.xlarge");
-        of.map(|(_, count)| count).sum::<u32>()
-    };
-    assert_eq!(tried(&plan(&two)), 1);
-    let there = pool_of("c5.xlarge", "b", Market::OnDemand);
-    fleet.units.push(working(1, there, None));
-    let scale = plan(&fleet);
-    assert_eq!(tried(&scale), 0);
-    let (pool, _, why) = scale.buy[0].reason.instead_of.as_ref().expect("the unknown one");
-    assert_eq!(
-        (pool.instance_type.as_str(), *why),
-        ("c5.xlarge", NotChosen::Unmeasured)
-    );
-}
-
-#[test]
-fn many_unknown_types_leave_calls_for_the_machines_that_do_the_work() {
-    let names = [
-        "c3.large",
-        "c4.large",
-        "c5.large",
-        "c5a.large",
-        "c5d.large",
-        "c5n.large",
-        "c6a.large",
-        "c6i.large",
-        "c7a.large",
-        "c7i.large",
-        "m3.large",
-        "m5.large",
-        "m5a.large",
-        "m5d.large",
-        "m6a.large",
-        "m6i.large",
-        "m7a.large",
-        "m7i.large",
-        "r3.large",
-        "r4.large",
-        "r5.large",
-        "r6i.large",
-    ];
-    let unknown = names.map(|name| Kind {
-        name,
-        price: 10_000,
-        max: Some(1),
-        ..SMALL
-    });
-    let mut fleet = wants(80_000);
-    let kinds: Vec<Kind> = unknown.into_iter().chain([LARGE]).collect();
-    fleet.market = sells(&kinds);
-    let scale = plan(&fleet);
-    let large = types(&scale).into_iter().find(|(name, _)| *name == "m4.10xlarge");
-    assert!(large.is_some_and(|(_, count)| count >= 18), "{:?}", types(&scale));
-    // Each unknown type has a launch of its own, and the large machines have one for each of the two zones.
-    assert!(scale.buy.len() > 2);
-    assert_eq!(scale.buy.iter().filter(|buy| buy.wanted.count > 1).count(), 2);
 }
 
 /// A schedule that holds from 12:00 to 15:00 UTC every day. It is in force now: `NOW` is 13:46:40 UTC.

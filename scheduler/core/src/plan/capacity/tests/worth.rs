@@ -19,11 +19,12 @@ fn machines(fleet: &Fleet) -> u32 {
 #[test]
 fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
     let hour = |photos| [(Some(later(3_600)), photos)];
-    // A machine is billed for 60 s of boot time and 15 s of idle time. Finishing a minute sooner is worth 15 % of the
-    // photos' cost. So each machine should work for √(2 · 75 s · 60 s ÷ 0.15) = 245 s, at one photo a second.
+    // A machine is billed for 60 s of boot time, 15 s of idle time, and 0.8 s for its slowest photo. Finishing a minute
+    // sooner is worth 15 % of the photos' cost. So each machine should work for √(2 · 75.8 s · 60 s ÷ 0.15) = 246 s, at
+    // one photo a second.
     assert_eq!(machines(&valued(&hour(3_000), None)), 12);
     let large = valued(&hour(30_000), None);
-    assert!((120..=123).contains(&machines(&large)));
+    assert!((119..=122).contains(&machines(&large)));
     assert_eq!(
         plan(&large).buy[0].reason.missing,
         30_000,
@@ -33,7 +34,7 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
     // By default, finishing a minute sooner is worth 15 % of the photos' cost. A thousand photos cost 0.016 USD on the
     // cheapest machine, so the default is 2 400 millionths of USD. Four times that value buys twice as many machines,
     // which halves the time.
-    assert!((120..=123).contains(&machines(&valued(&hour(30_000), Some(2_400)))));
+    assert!((119..=122).contains(&machines(&valued(&hour(30_000), Some(2_400)))));
     assert_eq!(machines(&valued(&hour(30_000), Some(9_600))), 239);
     assert!(
         machines(&valued(&hour(30_000), Some(0))) < 10,
@@ -131,7 +132,7 @@ fn a_job_may_lower_what_a_minute_is_worth_and_raise_it_a_little() {
 }
 
 #[test]
-fn machines_for_photos_that_keep_coming_leave_no_queue() {
+fn machines_for_photos_that_keep_coming_catch_up_within_minutes() {
     let mut fleet = valued(&[(Some(later(900)), 100)], None);
     fleet.units.extend((0..10).map(|n| working(n, spot("a"), None)));
     assert_eq!(machines(&fleet), 0, "ten machines do the photos in ten seconds");
@@ -142,7 +143,10 @@ fn machines_for_photos_that_keep_coming_leave_no_queue() {
     };
     fleet.forecasts = vec![coming(10)];
     assert_eq!(machines(&fleet), 0, "and as many as come");
+    // A stream may soon end, so it gets its machines as its queue grows.
     fleet.forecasts = vec![coming(20)];
+    assert!((1..=4).contains(&machines(&fleet)), "{}", machines(&fleet));
+    fleet.needs[0].due = vec![(Some(later(900)), 1_900)];
     assert!((8..=12).contains(&machines(&fleet)), "{}", machines(&fleet));
 }
 

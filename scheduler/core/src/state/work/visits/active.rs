@@ -1,7 +1,7 @@
 //! A visit is active while it is open, for [`VISIT_ACTIVE`] after it was opened or got its last photo. The buying policy
 //! keeps a worker ready for active visits. Start with [`State::active_visits`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Closing, Visit, VisitKey, Visits};
 use crate::limits::{ACTIVE_VISITS_SCANNED_MAX, VISIT_ACTIVE};
@@ -33,11 +33,11 @@ impl Visits {
 }
 
 impl State {
-    /// The environments that have active visits at `now`, each with the names of these visits' recognisers. Empty below
+    /// The environments that have active visits at `now`, with the recognisers of these visits and their numbers. Empty below
     /// version [`WEB`], which cannot record why a machine is bought for them.
-    pub fn active_visits(&self, now: Time) -> BTreeSet<(EnvId, &str)> {
+    pub fn active_visits(&self, now: Time) -> BTreeMap<(EnvId, &str), u64> {
         if self.version() < WEB {
-            return BTreeSet::new();
+            return BTreeMap::new();
         }
         let now = self.outages.uptime(now);
         let newest = self.visits.open.iter().rev().take(ACTIVE_VISITS_SCANNED_MAX);
@@ -47,6 +47,9 @@ impl State {
                 let recogniser = self.visit_recogniser(key.0, self.visits.table.get(key)?);
                 Some((key.0, recogniser.split('@').next()?))
             })
-            .collect()
+            .fold(BTreeMap::new(), |mut counts, key| {
+                *counts.entry(key).or_default() += 1;
+                counts
+            })
     }
 }

@@ -1,0 +1,104 @@
+//! Learns how fast reps take photos, so that open visits tell what is coming. Not replicated. Start with [`VisitPace`].
+
+use std::collections::BTreeMap;
+
+use crate::limits::URGENT_PHOTOS_MAX;
+use crate::plan::fleet::{Expected, Fleet, VisitLoad};
+use crate::state::State;
+use crate::state::work::worker_load::is_urgent;
+use crate::types::{EnvId, SECOND, Time};
+
+/// What is assumed at first: twenty visits, each with twelve photos in two and a half minutes.
+const ASSUMED: Pace = Pace {
+    photos: 20 * 12,
+    open: 20 * 150 * SECOND,
+};
+/// With more photos than this, the past counts half.
+const PHOTOS_MAX: u64 = 10 * ASSUMED.photos;
+/// A longer time between two looks counts as this many µs.
+const GAP_MAX: u64 = 60 * SECOND;
+
+/// The photos of visits, and the µs for which these visits were open.
+#[derive(Clone, Copy, Debug)]
+struct Pace {
+    photos: u64,
+    open: u64,
+}
+
+/// The pace of each environment's visits.
+#[derive(Debug, Default)]
+pub struct VisitPace {
+    paces: BTreeMap<EnvId, Pace>,
+    looked: Option<Time>,
+}
+
+impl VisitPace {
+    /// Counts photos of visits that have arrived.
+    pub fn record(&mut self, env: EnvId, photos: u64) {
+        if let Some(pace) = self.paces.get_mut(&env) {
+            pace.photos += photos;
+            if pace.photos > PHOTOS_MAX {
+                (pace.photos, pace.open) = (pace.photos / 2, pace.open / 2);
+            }
+        }
+    }
+
+    /// Counts the time for which visits were open, and computes [`Fleet::visits`].
+    pub fn loads(&mut self, state: &State, now: Time, fleet: &Fleet) -> Vec<VisitLoad> {
+        let passed = self
+            .looked
+            .replace(now)
+            .map_or(0, |before| now.0.saturating_sub(before.0));
+        let active = state.active_visits(now);
+        for ((env, _), visits) in &active {
+            let pace = self.paces.entry(*env).or_insert(ASSUMED);
+            pace.open = pace.open.saturating_add(visits * passed.min(GAP_MAX));
+        }
+        let own = |expected: &Expected| {
+            let visits = active.get(&(expected.env, expected.recogniser.as_str()))?;
+            let pace = self.paces.get(&expected.env)?;
+            let rate = u128::from(visits * pace.photos) * 1_000_000_000_000 / u128::from(pace.open.max(1));
+            Some((u64::try_from(rate).ok()?, waiting(state, fleet, expected)))
+        };
+        let own = Vec::from_iter(
+            fleet
+                .expected
+                .iter()
+                .map(|expected| own(expected).unwrap_or_default()),
+        );
+        let shared = |expected: &Expected| {
+            let shares = |other: &Expected| {
+                (&other.recogniser, &other.locality) == (&expected.recogniser, &expected.locality)
+            };
+            let all = || fleet.expected.iter().zip(&own).filter(|(other, _)| shares(other));
+            VisitLoad {
+                rate: all().map(|(_, (rate, _))| *rate).fold(0, u64::saturating_add),
+                waiting: all().map(|(_, (_, waiting))| waiting).sum(),
+            }
+        };
+        fleet.expected.iter().map(shared).collect()
+    }
+}
+
+/// How many photos of visits wait at the front of an environment's queues for a recogniser. More than
+/// [`URGENT_PHOTOS_MAX`] are a backfill, and count as that many.
+fn waiting(state: &State, fleet: &Fleet, expected: &Expected) -> u64 {
+    let env = expected.env;
+    let needs = fleet
+        .needs
+        .iter()
+        .filter(|need| need.env == env && need.recogniser == expected.recogniser);
+    let jobs = needs.flat_map(|need| {
+        state
+            .jobs
+            .queued(need.spec)
+            .take_while(|key| is_urgent(state, env, key.3))
+    });
+    let photos = jobs
+        .take(URGENT_PHOTOS_MAX as usize)
+        .filter_map(|key| state.jobs.get_in(env, key.3));
+    photos
+        .map(|job| job.waiting())
+        .sum::<u64>()
+        .min(URGENT_PHOTOS_MAX)
+}

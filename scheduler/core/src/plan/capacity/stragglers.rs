@@ -1,0 +1,62 @@
+//! Ends a large machine that only a few very slow photos keep. They lose their progress, and begin again on a small
+//! machine. Start with [`releases`].
+//!
+//! Nobody knows how long such a photo still takes. The guess is: as long again as it has exceeded the usual time.
+
+use super::floor::{Floor, FloorGuard};
+use super::headroom::Headroom;
+use super::offers::{Offer, offers_for};
+use super::release::{has_unassigned, release_of};
+use super::{Release, ReleaseGrounds};
+use crate::plan::fleet::{Fleet, Unit};
+use crate::policy::cost;
+use crate::state::fleet::machines::EndReason;
+use crate::types::Time;
+
+/// Keeping the machine must cost this many times as much as moving its photos.
+const TIMES: u64 = 2;
+/// At most one of this many slots may be busy.
+const SLOTS_EACH: u64 = 4;
+
+/// At most one machine to end now.
+pub fn releases(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Release> {
+    if fleet.is_before_16 || fleet.control.brake.is_some() || has_unassigned(fleet) {
+        return Vec::new();
+    }
+    let mut guard = FloorGuard::new(fleet, floors.iter());
+    let is_nearly_empty = |unit: &&Unit| unit.held * SLOTS_EACH <= unit.slots.into();
+    let mut large = fleet.units.iter().filter(is_nearly_empty);
+    let moved =
+        large.find_map(|unit| moved(now, fleet, unit).filter(|_| unit.leaves || guard.holds_without(unit)));
+    moved.into_iter().collect()
+}
+
+fn moved(now: Time, fleet: &Fleet, unit: &Unit) -> Option<Release> {
+    let (spec, running) = unit.oldest?;
+    let need = fleet.needs.iter().find(|need| need.spec == spec)?;
+    let usual = need.speed_in(&fleet.market, &unit.pool)?.in_slot();
+    let rest = running.checked_sub(usual).filter(|rest| *rest > fleet.ready())?;
+    // The small machine is at most as cheap as a slot of this one.
+    let again = running.saturating_add(rest);
+    if unit.held * again * TIMES >= rest * u64::from(unit.slots) {
+        return None;
+    }
+    let room = Headroom::new(now, fleet);
+    let (offers, _) = offers_for(now, fleet, spec, &room.free);
+    let left = need
+        .due
+        .first()?
+        .0
+        .map_or(u64::MAX, |due| due.0.saturating_sub(now.0));
+    let in_time = |offer: &&Offer| offer.speed.slots < unit.slots && offer.ready.saturating_add(again) < left;
+    let mut small = offers.iter().filter(in_time).map(|offer| {
+        let machines = unit.held.div_ceil(offer.speed.slots.max(1).into()) as u32;
+        cost(offer.hourly(machines), offer.ready.saturating_add(again))
+    });
+    let grounds = ReleaseGrounds::Stragglers {
+        photos: unit.held,
+        running,
+    };
+    let is_cheaper = small.any(|moving| moving.saturating_mul(TIMES) < cost(unit.price, rest));
+    release_of(unit, EndReason::Overpriced, grounds).filter(|_| is_cheaper)
+}

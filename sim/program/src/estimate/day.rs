@@ -1,0 +1,257 @@
+//! The working day that an estimate simulates. Start with [`Day`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use clap::ValueEnum as _;
+use rebound_console::exit::Failure;
+use rebound_console::output::{exact_duration, parse_duration};
+use rebound_core::limits::VISIT_DEADLINE;
+use rebound_core::policy::{BuyingPolicy, HOUR};
+use rebound_core::types::{MicroUsd, SECOND, Time, micros};
+use rebound_dev::command::market::{photo, plain_scenario};
+use rebound_pricer::bill;
+use rebound_pricer::catalogue::{Arch, Catalogue, Kind};
+use rebound_pricer::on_demand::{Listed, OnDemand};
+use rebound_sim::play::generated::begins;
+use rebound_sim::play::listed::listed;
+use rebound_sim::play::{Era, Outcome, Wave, Work};
+use rebound_sim::rng::Rng;
+
+use super::EstimateArgs;
+use crate::case::outcome;
+use crate::{Policy, policies};
+
+const MINUTE: u64 = 60 * SECOND;
+const WORKING_DAY: u64 = 8 * HOUR;
+/// A day with more photos is cut short, but not below an hour.
+const PHOTOS_PLAYED: u64 = 8_000;
+/// Of each size, only this many types are played. All are equally fast here, so dearer ones would only slow the run.
+const TYPES_EACH: usize = 3;
+/// A rep takes her first photo this long after she opens the visit, and her last one this much later.
+const VISIT: (u64, u64) = (30 * SECOND, 2 * MINUTE);
+/// Lambda's limits: its longest call in seconds, and its most memory in MiB.
+const LAMBDA_MAX: (f64, u32) = (900.0, 10_240);
+
+/// A region, an instance type, and the percent that spot saves.
+type Saving = (String, String, u64);
+
+/// The part of a working day that is played.
+pub struct Day<'a> {
+    args: &'a EstimateArgs,
+    /// Its length in µs.
+    pub lasts: u64,
+    /// The mean time of a photo.
+    pub photo_seconds: f64,
+    pub on_demand: OnDemand,
+    savings: Vec<Saving>,
+    work: Work,
+    /// The wait or deadline that was asked for, in µs.
+    wait: u64,
+}
+
+/// One way to run the workers.
+pub struct Trial {
+    pub name: String,
+    pub policy: Policy,
+    deadline: u64,
+}
+
+fn failed(error: impl ToString) -> Failure {
+    Failure::failed(error.to_string())
+}
+
+impl<'a> Day<'a> {
+    /// # Errors
+    ///
+    /// Which option makes no sense.
+    pub fn new(args: &'a EstimateArgs) -> Result<Day<'a>, Failure> {
+        let (on_demand, all) = (
+            bill::on_demand().map_err(failed)?,
+            bill::spot_savings().map_err(failed)?,
+        );
+        let savings = Vec::from_iter(all.iter().filter(|(region, ..)| *region == args.region).cloned());
+        if savings.is_empty() || on_demand.of_region(&args.region).next().is_none() {
+            let regions = BTreeSet::from_iter(all.iter().map(|(region, ..)| region.as_str()));
+            let known = Vec::from_iter(
+                regions
+                    .into_iter()
+                    .filter(|region| on_demand.of_region(region).next().is_some()),
+            );
+            let why = format!(
+                "no prices are known in {}; write one of {}",
+                args.region,
+                known.join(", ")
+            );
+            return Err(Failure::usage(why).at("--region"));
+        }
+        let name = args
+            .recogniser
+            .to_possible_value()
+            .map(|value| value.get_name().to_owned());
+        let photo_seconds = args.photo_seconds.or_else(|| measured_seconds(&name?));
+        let photo_seconds = photo_seconds.ok_or_else(|| failed("the recogniser's speed is not built in"))?;
+        let us = photo(photo_seconds)?;
+        let usual = args
+            .reps
+            .map_or(15 * MINUTE, |_| BuyingPolicy::default().visit_wait());
+        let wait = args.wait.as_deref().map(parse_duration).transpose();
+        let wait = wait
+            .map_err(|why| Failure::usage(why.to_string()).at("--wait"))?
+            .map_or(usual, micros);
+        let longest = if args.reps.is_some() { HOUR } else { 24 * HOUR };
+        if wait <= us.max(SECOND) || wait > longest {
+            let why = format!(
+                "must be longer than a second and than a photo, which takes {photo_seconds:.1} s, and at most {}",
+                exact_duration(longest)
+            );
+            return Err(Failure::usage(why).at("--wait"));
+        }
+        let mut work = Work {
+            region: args.region.clone(),
+            load: args.load_seconds * SECOND,
+            photos_per_job: args.reps.map(|_| 1),
+            opens_visits: args.reps.map(|_| VISIT.0),
+            ..Work::default()
+        };
+        (work.resources.memory_mib, work.resources.gpus) = (args.memory_mib, args.gpu.into());
+        let catalogue = Catalogue::built_in().map_err(failed)?;
+        let savings = cheapest(savings, &work, &catalogue, &on_demand);
+        if savings.is_empty() {
+            let option = if args.gpu { "--gpu" } else { "--memory-mib" };
+            return Err(Failure::usage(format!("no type in {} has that", args.region)).at(option));
+        }
+        let hours = (8 * PHOTOS_PLAYED.max(args.together()) / args.photos_a_day()).clamp(1, 8);
+        Ok(Day {
+            args,
+            lasts: hours * HOUR,
+            photo_seconds,
+            on_demand,
+            savings,
+            work,
+            wait,
+        })
+    }
+
+    /// The settings that were asked for, then others, and at last machines for the peak.
+    pub fn trials(&self) -> Result<Vec<Trial>, Failure> {
+        let all = policies(&["default".to_owned(), "peak".to_owned()])?;
+        let (photo, has_reps) = (
+            (self.photo_seconds * SECOND as f64) as u64,
+            self.args.reps.is_some(),
+        );
+        let ours = |wait: u64, minute: Option<MicroUsd>| {
+            let (mut policy, text) = (all[0].clone(), exact_duration(wait));
+            (policy.buying.visit_wait, policy.buying.minute) = (has_reps.then_some(wait), minute);
+            let (name, deadline) = match minute {
+                _ if has_reps => (format!("visit_wait = {text}"), VISIT_DEADLINE.max(wait)),
+                None => (format!("deadline {text}"), wait),
+                Some(_) => (format!("deadline {text}, minute_usd = 0"), wait),
+            };
+            Trial {
+                name,
+                policy,
+                deadline,
+            }
+        };
+        let others = if has_reps {
+            [10 * SECOND, 30 * SECOND, 2 * MINUTE]
+        } else {
+            [5 * MINUTE, 15 * MINUTE, HOUR]
+        };
+        let others = others
+            .into_iter()
+            .filter(|wait| *wait > photo && !(has_reps && *wait == self.wait));
+        let mut trials = vec![ours(self.wait, None)];
+        trials.extend(others.map(|wait| ours(wait, (!has_reps).then_some(MicroUsd(0)))));
+        trials.push(Trial {
+            name: "machines for the peak".to_owned(),
+            policy: all[1].clone(),
+            deadline: self.wait.max(2 * photo),
+        });
+        Ok(trials)
+    }
+
+    /// True if Lambda can run the model.
+    pub fn fits_lambda(&self) -> bool {
+        !self.args.gpu && self.photo_seconds < LAMBDA_MAX.0 && self.args.memory_mib <= LAMBDA_MAX.1
+    }
+
+    /// Plays the day in a market, and with arrivals, that the seed draws.
+    pub fn play(&self, trial: &Trial, seed: u64) -> Result<Outcome, Failure> {
+        let from = begins(Era::Modern);
+        let span = (from, Time(from.0 + self.lasts));
+        let market = listed(&self.savings, seed, span, &[], &self.on_demand).map_err(failed)?;
+        let median = (self.photo_seconds * SECOND as f64 / self.work.mean_over_median()) as u64;
+        let mut scenario = plain_scenario(
+            Arc::new(market),
+            span,
+            trial.deadline,
+            median.max(1),
+            trial.policy.buying.clone(),
+        );
+        let (mut rng, together) = (Rng::new(seed).branch("load"), self.args.together());
+        let mut left = (self.args.photos_a_day() * (self.lasts / HOUR)).div_ceil(WORKING_DAY / HOUR);
+        while left > 0 {
+            scenario.waves.push(Wave {
+                at: Time(rng.within(span.0.0, span.1.0)),
+                photos: left.min(together),
+                over: self.args.reps.map_or(0, |_| VISIT.1),
+                work: 0,
+            });
+            left = left.saturating_sub(together);
+        }
+        scenario.waves.sort_by_key(|wave| wave.at);
+        scenario.works = vec![self.work.clone()];
+        (scenario.seed, scenario.baseline) = (seed, trial.policy.baseline.clone());
+        scenario.boot = (25 * SECOND, 45 * SECOND);
+        scenario.step = scenario.step.max(SECOND);
+        outcome(&scenario)
+    }
+}
+
+/// The types that a cluster would buy for this work: those of each size with the lowest spot price, and the one with the
+/// lowest price on demand.
+fn cheapest(savings: Vec<Saving>, work: &Work, catalogue: &Catalogue, on_demand: &OnDemand) -> Vec<Saving> {
+    let mut sizes: BTreeMap<u32, Vec<(u64, u64, Saving)>> = BTreeMap::new();
+    for saving in savings {
+        let (region, kind, percent) = &saving;
+        let is_usual = catalogue.spec(kind).is_some_and(|spec| {
+            let wanted = if work.resources.gpus > 0 {
+                Kind::Gpu
+            } else {
+                Kind::Cpu
+            };
+            spec.kind == wanted
+                && spec.arch == Arch::X86
+                && !spec.is_old
+                && !spec.metal
+                && spec.memory_mib >= 2_048
+        });
+        let slots = work.parallel(catalogue, kind);
+        if let Some(Listed::Price(price)) = on_demand.get(region, kind).filter(|_| is_usual && slots > 0) {
+            sizes
+                .entry(slots)
+                .or_default()
+                .push((price.0 * (100 - percent), price.0, saving));
+        }
+    }
+    let of_size = |mut types: Vec<(u64, u64, Saving)>| {
+        types.sort();
+        let on_demand = types.iter().map(|(_, price, _)| *price).min();
+        let each = types.into_iter().enumerate();
+        each.filter(move |(at, (_, price, _))| *at < TYPES_EACH || Some(*price) == on_demand)
+            .map(|(_, (.., saving))| saving)
+    };
+    sizes.into_values().flat_map(of_size).collect()
+}
+
+/// The mean seconds of a photo on one vCPU, as measured for a recogniser that ships.
+fn measured_seconds(recogniser: &str) -> Option<f64> {
+    let mut rows = include_str!("../../../../scenarios/shelf.csv")
+        .lines()
+        .map(|line| Vec::from_iter(line.split(',')));
+    let row = rows.find(|row| row.get(1) == Some(&recogniser))?;
+    let number = |at: usize| row.get(at)?.parse::<f64>().ok();
+    Some(3_600.0 * number(3)? / number(2)?)
+}

@@ -1,0 +1,91 @@
+//! Finds the best settings of the models of other systems, by a sweep. Start with [`tuned`].
+
+use rebound_console::exit::Failure;
+use rebound_sim::play::Outcome;
+
+use super::{Case, Policy, in_parallel, policies};
+
+/// A combination is in time if its share of late photos exceeds the least by at most this, in thousandths.
+const LATER_MAX: u64 = 1;
+
+/// The case's policies, each model of another system with its best settings under the first seed. The sweep plays in
+/// coarse steps of time.
+///
+/// # Errors
+///
+/// What is wrong with the market or a policy.
+pub fn tuned(case: &Case, threads: Option<usize>) -> Result<Vec<Policy>, Failure> {
+    let (given, seed) = (case.policies()?, case.seeds().start);
+    let mut names = Vec::from_iter(given.iter().map(|policy| policy.name.clone()));
+    let sweeps = Vec::from_iter(given.iter().map(|policy| {
+        let foreign = policy.baseline.as_ref().filter(|baseline| baseline.is_foreign());
+        foreign
+            .map(|baseline| baseline.kind.sweep(&policy.name))
+            .filter(|sweep| sweep.len() > 1)
+    }));
+    // All are loaded together, so that they get the same caps as in the comparison.
+    let all = policies(&Vec::from_iter(
+        names.iter().chain(sweeps.iter().flatten().flatten()).cloned(),
+    ))?;
+    let played = Vec::from_iter(all.iter().take(1).chain(all.iter().skip(names.len())));
+    let runs = in_parallel(&played, threads, |policy| {
+        case.play_roughly(policy, seed, u64::MAX)
+    })?;
+    let Some((ours, mut rest)) = runs.split_first() else {
+        return Ok(given);
+    };
+    let scenario = case.scenario(&all[0], seed)?;
+    let visits = scenario.works.iter().position(|work| work.opens_visits.is_some());
+    let wait = visits.map(|work| (work, all[0].buying.visit_wait()));
+    for (name, sweep) in names.iter_mut().zip(&sweeps) {
+        let (own, others) = rest.split_at(sweep.as_ref().map_or(0, Vec::len));
+        let outcomes = Vec::from_iter(own.iter().map(|run| &run.outcome));
+        if let Some(at) = best(&outcomes, &ours.outcome, wait) {
+            name.clone_from(&own[at].policy);
+        }
+        rest = others;
+    }
+    policies(&names)
+}
+
+/// The position of the best outcome. One that beats `ours` comes first: it is cheaper, has no more late photos, and no
+/// higher median age. Otherwise it is the cheapest of those that are in time.
+///
+/// `wait` has a work with visits, and the wait that its reps should have. Settings that reach it, or else come nearest,
+/// count as in time.
+fn best(all: &[&Outcome], ours: &Outcome, wait: Option<(usize, u64)>) -> Option<usize> {
+    let least = all.iter().map(|outcome| outcome.late_photos).min()?;
+    let rank = |outcome: &Outcome| {
+        let is_sooner = outcome.late_photos <= ours.late_photos && outcome.age.p50_us <= ours.age.p50_us;
+        let beats = is_sooner && outcome.micro_usd < ours.micro_usd;
+        let is_late = outcome.late_photos > least + outcome.photos * LATER_MAX / 1_000;
+        let waits = wait.map(|(work, wanted)| outcome.works[work].wait_after_wave.p95_us.max(wanted));
+        (!beats, is_late, waits, outcome.micro_usd)
+    };
+    (0..all.len()).min_by_key(|at| rank(all[*at]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_best_settings_are_those_that_beat_us_or_else_the_cheapest_in_time() {
+        let outcome = |micro_usd, late_photos, p50_us| {
+            let mut outcome = Outcome {
+                micro_usd,
+                late_photos,
+                photos: 1_000,
+                ..Outcome::default()
+            };
+            outcome.age.p50_us = p50_us;
+            outcome
+        };
+        let (late, slow, quick) = (outcome(50, 80, 300), outcome(70, 0, 200), outcome(90, 0, 90));
+        assert_eq!(
+            best(&[&late, &slow, &quick], &outcome(100, 0, 100), None),
+            Some(2)
+        );
+        assert_eq!(best(&[&late, &slow, &quick], &outcome(80, 0, 100), None), Some(1));
+    }
+}
