@@ -56,7 +56,9 @@ pub async fn run(ctx: &mut Context, args: RerunArgs) -> Result<Exit, Failure> {
         .map_err(bad("--deadline"))?;
     let (client, jobs) = (ctx.client(), old_jobs(ctx, &args).await?);
     let old = Answers::of(&client, &jobs).await?;
-    let photos = Vec::from_iter(old.uris().map(str::to_owned));
+    let mut photos = Vec::from_iter(old.uris().map(str::to_owned));
+    // A job stays in the region of the uploads only if it begins with them.
+    photos.sort_by_key(|uri| !uri.starts_with(rebound_proto::UploadUri::PREFIX));
     let Some(first) = jobs.first().filter(|_| !photos.is_empty()) else {
         return Err(Failure::failed(
             "no job with results matches, so there is nothing to run again",

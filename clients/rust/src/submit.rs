@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use rand::Rng;
+use rebound_proto::UploadUri;
 use rebound_proto::limits::append_chunks;
 use rebound_proto::v1::{AppendRequest, JobSpec, JobState, OpenRequest, Outlook, Photo};
 
@@ -59,12 +60,17 @@ pub async fn submit(client: &Client, order: &Submission) -> Result<Submitted, Cl
     let total = order.photos.len() as u64;
     let chunks = append_chunks(&order.photos);
     let whole = chunks.len() <= 1;
-    let first = if whole { wire(&order.photos) } else { Vec::new() };
+    // The photos of the first call tell the cluster that the job must stay in the region of the uploads.
+    let has_uploads = |chunk: &[String]| chunk.iter().any(|uri| uri.starts_with(UploadUri::PREFIX));
+    let first = chunks
+        .first()
+        .copied()
+        .filter(|chunk| whole || has_uploads(chunk));
     let request = OpenRequest {
         timeout_us: 0,
         idempotency_key: order.key.clone(),
         spec: Some(order.spec.clone()),
-        photos: first,
+        photos: wire(first.unwrap_or_default()),
         close: whole,
         trace_id: order.trace_id.clone(),
     };
@@ -93,8 +99,8 @@ pub async fn submit(client: &Client, order: &Submission) -> Result<Submitted, Cl
         };
     }
     if !whole {
-        let mut offset = 0;
-        for chunk in chunks {
+        let mut offset = first.map_or(0, |chunk| chunk.len() as u64);
+        for chunk in &chunks[usize::from(first.is_some())..] {
             let request = AppendRequest {
                 timeout_us: 0,
                 job: opened.job,

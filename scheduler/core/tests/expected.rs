@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rebound_core::command::{AheadReason, Command, Scale, SetQuota};
+use rebound_core::command::{AheadReason, Command, Open, Scale, SetQuota};
 use rebound_core::leader::fleet;
 use rebound_core::limits::{VISIT_ACTIVE, VISIT_IDLE};
 use rebound_core::plan::{Fleet, MarketView, Quote, Speed, capacity};
 use rebound_core::policy::{BuyingPolicy, EnvRule};
+use rebound_core::reply::Reply;
 use rebound_core::state::Brake;
 use rebound_core::state::visits::{OpenVisit, VisitCommand};
 use rebound_core::types::*;
@@ -210,4 +211,26 @@ fn visits_expect_their_worker_in_the_region_of_the_store_unless_the_policy_allow
         }];
     };
     assert_eq!(regions(elsewhere), ["eu-north-1"]);
+}
+
+#[test]
+fn a_job_with_an_upload_waits_for_its_region_and_says_so() {
+    let waiting_for = |second: &str| {
+        let mut run = run_at(REAL_WORK, roomy);
+        run.machines(1);
+        let mut open = Open {
+            photos: ["s3://shelf/1.jpg", second].into_iter().collect(),
+            close: true,
+            ..Open::default()
+        };
+        (open.spec.recogniser, open.spec.region) = ("noop".into(), "eu-west-1".into());
+        let Some(Reply::Opened { job, .. }) = run.apply(Command::Open(Box::new(open))) else {
+            panic!("the job was refused")
+        };
+        let env = run.state.environments.find("shops").unwrap();
+        run.state
+            .waiting_for(run.state.jobs.get_in(env, job).unwrap(), false)
+    };
+    assert!(waiting_for("s3://shelf/2.jpg").starts_with("all workers are busy"));
+    assert!(waiting_for("upload:///monday/2").contains("uploads_may_leave"));
 }

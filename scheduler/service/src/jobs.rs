@@ -54,8 +54,11 @@ pub async fn open_job(
             !dates_visit || parse_date(value).is_none_or(|date| has_begun(service, date))
         });
     }
-    let first = open.photos.get(0).unwrap_or_default();
-    if open.spec.region.is_empty() && first.starts_with(rebound_proto::UploadUri::PREFIX) {
+    if open
+        .photos
+        .iter()
+        .any(|uri| uri.starts_with(rebound_proto::UploadUri::PREFIX))
+    {
         open.spec.region = service.host.store_region().to_owned();
     }
     let local = check_local(service, call, timeout_us, &open.photos).await;

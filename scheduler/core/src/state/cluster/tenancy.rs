@@ -32,21 +32,21 @@ impl State {
 
     /// True if a worker with this description is able and allowed to run photos of the spec now.
     pub fn may_run(&self, worker: &Join, spec: SpecId) -> bool {
+        let is_held = |record: &Spec| record.held_until.is_some() && self.held_until(spec).is_some();
+        self.specs.get(spec).is_some_and(|record| {
+            worker.could_run(record) && !is_held(record) && self.recognisers.gets_photos(record)
+        }) && self.is_in_region(worker, spec)
+    }
+
+    /// True if photos of the spec may go to this worker's region.
+    pub(crate) fn is_in_region(&self, worker: &Join, spec: SpecId) -> bool {
         let Some(home) = self.specs.home(spec) else {
             return false;
         };
-        let record = self.specs.get(spec);
-        let is_held = |record: &Spec| record.held_until.is_some() && self.held_until(spec).is_some();
         // A worker that was not bought stands where its operator wants it.
-        let is_away = |record: &Spec| {
-            let is_bought = || self.machines.get(&InstanceId(worker.name.clone())).is_some();
+        let is_bought = || self.machines.get(&InstanceId(worker.name.clone())).is_some();
+        !self.specs.get(spec).is_some_and(|record| {
             record.is_upload && worker.pool.region != record.region && self.keeps_uploads(home) && is_bought()
-        };
-        record.is_some_and(|record| {
-            worker.could_run(record)
-                && !is_held(record)
-                && !is_away(record)
-                && self.recognisers.gets_photos(record)
         }) && self.allows(home, &worker.pool.region)
     }
 

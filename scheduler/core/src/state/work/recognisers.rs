@@ -384,8 +384,8 @@ impl State {
         let mut spec = self.complete_spec(env, &open.spec, visit)?;
         let is_upload = || {
             open.photos
-                .get(0)
-                .is_some_and(|uri| uri.starts_with(rebound_proto::UploadUri::PREFIX))
+                .iter()
+                .any(|uri| uri.starts_with(rebound_proto::UploadUri::PREFIX))
         };
         if !spec.region.is_empty() && self.version() >= crate::version::REAL_WORK && is_upload() {
             spec.to_mut().is_upload = true;

@@ -53,10 +53,15 @@ impl State {
         if with.peek().is_none() {
             return "no worker has its recogniser";
         }
-        if with.any(|join| join.resources.fit_count(&spec.resources) > 0) {
+        let mut large = with
+            .filter(|join| join.resources.fit_count(&spec.resources) > 0)
+            .peekable();
+        if large.peek().is_none() {
+            "no worker is large enough for its resources"
+        } else if large.any(|join| self.is_in_region(join, job.spec)) {
             "all workers are busy, or its photos wait for another attempt"
         } else {
-            "no worker is large enough for its resources"
+            "no worker is in a region to which its photos may go; see uploads_may_leave and regions in the policy"
         }
     }
 }
