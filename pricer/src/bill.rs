@@ -156,6 +156,8 @@ pub fn items(setup: &Setup, usage: &Usage, workers: Source) -> Vec<Item> {
     let photos = usage.photos.max(usage.uploads);
     // The store is asked once whether an upload is safe. Then a worker reads it, and the backups do for each place.
     let (writes, reads) = (bucket + places, bucket * (2.0 + places));
+    // The bucket keeps a deleted file for one more day.
+    let stored = usage.upload_gb_days + usage.upload_gb;
     // Each day's full backup has the whole state.
     let backed_up = usage.upload_gb_days + (usage.upload_gb + photos * STATE_GB_DAYS) * setup.backup_days;
     // The leader is in the zone of one worker of three. Without a bucket, uploads take the ways of results and of the log.
@@ -173,7 +175,7 @@ pub fn items(setup: &Setup, usage: &Usage, workers: Source) -> Vec<Item> {
         item("keys for backups", f64::from(setup.keys) * months, KEY),
         item("S3 writes", writes * usage.uploads / 1e3, S3_WRITE),
         item("S3 reads", reads * usage.uploads / 1e3, S3_READ),
-        item("S3: uploads", bucket * usage.upload_gb_days / days, S3_STORAGE),
+        item("S3: uploads", bucket * stored / days, S3_STORAGE),
         item("S3: backups", places * backed_up / days, S3_STORAGE),
         item("between zones", zones, TRANSFER),
         item("between regions", regions, TRANSFER),
@@ -265,7 +267,7 @@ mod tests {
         let usage = Usage {
             uploads: 1e6,
             upload_gb: 1e3,
-            upload_gb_days: 8e3,
+            upload_gb_days: 7e3,
             ..idle_month()
         };
         let quantity = |setup: &Setup, name: &str| {

@@ -130,7 +130,9 @@ def test_a_hundred_visits_ask_of_s3_what_the_estimates_say(
     counted = s3.counted.copy()
     print(dict(counted))
 
-    words = f"cost estimate --reps 25 --visits 4 --days 1 --photo-kb {size // 1000} --region us-east-1 --seeds 1 -o json"
+    words = (
+        f"cost estimate --reps 25 --visits 4 --days 1 --photo-kb {size // 1000} --region us-east-1 --seeds 1 -o json"
+    )
     planned = subprocess.run([PROGRAMS / "rebound", *words.split()], check=True, capture_output=True, env=ENVIRON)
     for bill in (
         json.loads(planned.stdout)["items"],
@@ -141,7 +143,7 @@ def test_a_hundred_visits_ask_of_s3_what_the_estimates_say(
         print(quantity)
         for name in ("S3 writes", "S3 reads"):
             assert quantity[name] * 1_000 == pytest.approx(counted[name], rel=0.1), name
-        uploaded = quantity["S3: uploads"] * MONTH_DAYS / 7 * 1e9
+        uploaded = quantity["S3: uploads"] * MONTH_DAYS / (7 + 1) * 1e9
         assert uploaded == pytest.approx(counted["bytes to files"], rel=0.1)
         assert uploaded == pytest.approx(counted["bytes to backups"], rel=0.1)
         assert [item["name"] for item in bill if item["capped"]] == ["workers"]
