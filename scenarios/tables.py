@@ -29,6 +29,7 @@ PARTS = {
     },
     "small-bursts": {
         "without:stream=1": "without expecting that photos keep coming",
+        "without:cheaper=1": "without replacing machines by cheaper ones",
         "without:resize=1": "without replacing machines that are too large",
     },
     "300-reps": {"without:visits=1": "without sizing for open visits"},

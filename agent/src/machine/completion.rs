@@ -52,8 +52,15 @@ impl Machine {
             return;
         };
         if !held.stopping {
-            self.timings
-                .record_service(held.spec, now.mono_us.saturating_sub(held.started_us));
+            // A broken photo fails at once, and would make a slow recogniser look fast.
+            if outcome
+                .as_ref()
+                .err()
+                .is_none_or(|failure| failure.cause == v1::Cause::Timeout)
+            {
+                self.timings
+                    .record_service(held.spec, now.mono_us.saturating_sub(held.started_us));
+            }
             self.spool_result(now, key, held.started_wall_us, outcome, notes, out);
         }
     }

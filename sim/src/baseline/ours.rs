@@ -4,6 +4,8 @@
 //! code: `default:spot=false` buys only on-demand machines, `default:on_demand=false` only spot machines, and
 //! `default:share_percent=100` may put all machines into one pool.
 
+use rebound_core::command::AheadReason;
+use rebound_core::plan::Buy;
 use rebound_core::policy::Schedule;
 use rebound_core::types::SECOND;
 
@@ -35,6 +37,7 @@ pub const WITHOUT: BaselineKind = BaselineKind {
         rule("stream", "expecting that photos keep coming"),
         rule("influx", "expecting the next seconds of a burst"),
         rule("resize", "replacing machines that are too large"),
+        rule("cheaper", "replacing machines by cheaper ones"),
         rule("visits", "sizing the fleet for open visits"),
     ],
     ours: Some(|_, _| {}),
@@ -150,6 +153,10 @@ impl Buyer for Without {
                 fleet.visits.clear();
             }
         });
+        if lacks("cheaper") {
+            let is_cheaper = |buy: &Buy| matches!(buy.reason.ahead, Some(AheadReason::Cheaper { .. }));
+            round.scale.buy.retain(|buy| !is_cheaper(buy));
+        }
     }
 }
 

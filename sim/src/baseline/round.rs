@@ -55,7 +55,7 @@ pub struct ScalingRound<'a> {
     pub capped: bool,
     fleet: &'a Fleet,
     targets: &'a [Target],
-    scale: Scale,
+    pub(super) scale: Scale,
 }
 
 impl<'a> ScalingRound<'a> {

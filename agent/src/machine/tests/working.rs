@@ -330,3 +330,18 @@ fn photos_of_a_server_share_a_slot_and_its_memory() {
     );
     assert_eq!(starts(agent.finished(key(1, 1, 9))), ["start 1/3@9 in 0"]);
 }
+
+#[test]
+fn a_broken_photo_says_nothing_of_the_speed_but_one_that_takes_too_long_does() {
+    for (cause, measured) in [(v1::Cause::Input, 0), (v1::Cause::Timeout, 20_000)] {
+        let mut agent = Agent::joined(1);
+        agent.input(desired(5, 10, vec![run(1, 0, 1, 9, 1)], vec![spec(1, "noop", 0)]));
+        agent.pass(20_000);
+        agent.input(Input::Finished {
+            task: key(1, 0, 9),
+            outcome: Err(Failure::new(cause, "no result")),
+            notes: Default::default(),
+        });
+        assert_eq!(agent.machine.timings.service_us(1), measured, "{cause:?}");
+    }
+}

@@ -17,7 +17,7 @@ use crate::plan::fleet::{MINUTE, Unit};
 use crate::policy::BuyingPolicy;
 use crate::state::generations::GenerationState;
 use crate::state::{Doubt, Doubts, EndReason, Fault, Launch, Machine, Part, State};
-use crate::types::{InstanceId, LaunchId, Pool, SECOND, SpecId, Time};
+use crate::types::{InstanceId, LaunchId, Pool, SECOND, SpecId, Time, WorkerId};
 use crate::version::HEALTH;
 
 mod readers;
@@ -218,6 +218,11 @@ impl Health {
                 unit.over = Some(EndReason::NeverJoined);
             }
         }
+    }
+
+    /// False if the worker's times with a spec may say more about its machine than about the photos.
+    pub fn trusts(&self, worker: WorkerId, spec: SpecId) -> bool {
+        self.readers.counts_on(worker, spec) && !self.readers.condemned.contains(&worker)
     }
 
     /// Notes the probes of a plan. In an older cluster, also replaces the reasons that older builds cannot read.

@@ -38,6 +38,14 @@ impl Pace {
         self
     }
 
+    /// Undoes [`Self::for_slots`] for one time of a spec, which is then a time on the clock again.
+    pub fn unscaled(&self, spec: SpecId, us: u64, slots: u32) -> u64 {
+        let parallel = self.parallel.get(&spec);
+        parallel.map_or(us, |parallel| {
+            us.saturating_mul((*parallel).into()) / u64::from(slots.max(1))
+        })
+    }
+
     /// How many photos of a spec keep a worker with so many slots fully busy.
     pub fn fills(&self, spec: SpecId, slots: u32) -> u32 {
         self.parallel.get(&spec).map_or(slots, |parallel| {

@@ -1,9 +1,11 @@
 //! Counts photos in each of the last [`RECENT_LOAD_MINUTES`] minutes, by recogniser. A leader counts ended photos and
 //! arrived photos separately. The counts show how much capacity was needed. Not replicated.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::limits::{PROFILED_MAX, RECENT_LOAD_MINUTES, STEADY_MINUTES};
+use crate::limits::{
+    ON_AND_OFF_MINUTES, PROFILED_MAX, RECENT_LOAD_MINUTES, STEADY_MINUTES, UNBROKEN_MINUTES,
+};
 use crate::plan::fleet::{MINUTE, MinuteCounts};
 use crate::types::Time;
 
@@ -42,21 +44,17 @@ impl RecentLoad {
         self.past.iter().cloned().collect()
     }
 
-    /// The steady load of each recogniser, in photos a minute: the median of the last [`STEADY_MINUTES`] minutes. So a
-    /// burst of a few minutes has no effect. Empty until this leader has seen that many whole minutes.
+    /// The steady load of each recogniser, in photos a minute. A burst of a few minutes has little effect. Empty until this
+    /// leader has seen [`STEADY_MINUTES`] whole minutes.
     pub fn steady(&mut self, now: Time) -> MinuteCounts {
         self.roll_over(now);
-        let mut minutes: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-        if self.past.len() >= STEADY_MINUTES {
-            for (name, photos) in self.past.iter().take(STEADY_MINUTES).flatten() {
-                minutes.entry(name).or_default().push(*photos);
-            }
-        }
-        let median = |(name, mut photos): (&str, Vec<u64>)| {
-            photos.sort_unstable_by(|a, b| b.cmp(a));
-            Some((name.to_owned(), *photos.get(STEADY_MINUTES / 2)?))
+        let names = self.past.iter().take(STEADY_MINUTES).flat_map(BTreeMap::keys);
+        let load = |name: &String| {
+            let minutes = self.past.iter().take(ON_AND_OFF_MINUTES);
+            let minutes = Vec::from_iter(minutes.map(|minute| minute.get(name).copied().unwrap_or(0)));
+            Some((name.clone(), steady(&minutes)?))
         };
-        minutes.into_iter().filter_map(median).collect()
+        BTreeSet::from_iter(names).into_iter().filter_map(load).collect()
     }
 
     /// Ends the current minute if `at` is in a later one.
@@ -81,6 +79,27 @@ impl RecentLoad {
         self.past.truncate(RECENT_LOAD_MINUTES);
         self.minute = Some(minute);
     }
+}
+
+/// The photos a minute that will keep coming, from those of the last minutes, newest first.
+fn steady(minutes: &[u64]) -> Option<u64> {
+    let median = |mut photos: Vec<u64>| {
+        photos.sort_unstable();
+        photos[photos.len() / 2]
+    };
+    let lately = median(minutes.get(..STEADY_MINUTES)?.to_vec());
+    let busy = Vec::from_iter(minutes.iter().copied().filter(|photos| *photos > 0));
+    let has_dips = minutes
+        .get(..UNBROKEN_MINUTES)
+        .is_some_and(|last| last.iter().any(|photos| photos * 2 < lately.max(1)));
+    let goes_on = minutes[..STEADY_MINUTES - 1].iter().any(|photos| *photos > 0);
+    // Bursts that follow each other within minutes are over before their machines work. A fleet for their mean does best.
+    if has_dips && goes_on && busy.len() * 2 > minutes.len() {
+        let most = median(busy.clone()).saturating_mul(3);
+        let sum: u64 = busy.iter().map(|photos| most.min(*photos)).sum();
+        return Some(sum.div_ceil(minutes.len() as u64));
+    }
+    (lately > 0).then_some(lately)
 }
 
 #[cfg(test)]
@@ -117,6 +136,13 @@ mod tests {
             MinuteCounts::new(),
             "it is over"
         );
+    }
+
+    #[test]
+    fn a_load_with_pauses_counts_by_its_mean_without_its_waves() {
+        assert_eq!(steady(&[0, 0, 0, 90, 90, 90, 90, 90, 90]), Some(60));
+        assert_eq!(steady(&[0, 0, 0, 90, 90, 9_000, 90, 90, 90]), Some(80));
+        assert_eq!(steady(&[0, 0, 0, 0, 90, 90, 90, 90, 90]), None);
     }
 
     #[test]

@@ -8,10 +8,12 @@ use crate::state::State;
 use crate::state::work::worker_load::is_urgent;
 use crate::types::{EnvId, SECOND, Time};
 
-/// What is assumed at first: twenty visits, each with twelve photos in two and a half minutes.
+/// What is assumed at first counts as much as this many visits.
+const ASSUMED_VISITS: u64 = 20;
+/// Each of them has twelve photos in two and a half minutes.
 const ASSUMED: Pace = Pace {
-    photos: 20 * 12,
-    open: 20 * 150 * SECOND,
+    photos: ASSUMED_VISITS * 12,
+    open: ASSUMED_VISITS * 150 * SECOND,
 };
 /// With more photos than this, the past counts half.
 const PHOTOS_MAX: u64 = 10 * ASSUMED.photos;
@@ -23,6 +25,20 @@ const GAP_MAX: u64 = 60 * SECOND;
 struct Pace {
     photos: u64,
     open: u64,
+}
+
+impl Pace {
+    /// The pace to begin with, if this many visits are open. A new leader may find a thousand. A wrong guess would then buy
+    /// a fleet, and so many visits show their true pace within seconds.
+    fn at_first(visits: u64) -> Pace {
+        if visits <= ASSUMED_VISITS {
+            return ASSUMED;
+        }
+        Pace {
+            photos: 3,
+            open: visits * 2 * SECOND,
+        }
+    }
 }
 
 /// The pace of each environment's visits.
@@ -51,7 +67,7 @@ impl VisitPace {
             .map_or(0, |before| now.0.saturating_sub(before.0));
         let active = state.active_visits(now);
         for ((env, _), visits) in &active {
-            let pace = self.paces.entry(*env).or_insert(ASSUMED);
+            let pace = self.paces.entry(*env).or_insert(Pace::at_first(*visits));
             pace.open = pace.open.saturating_add(visits * passed.min(GAP_MAX));
         }
         let own = |expected: &Expected| {
@@ -101,4 +117,18 @@ fn waiting(state: &State, fleet: &Fleet, expected: &Expected) -> u64 {
         .map(|job| job.waiting())
         .sum::<u64>()
         .min(URGENT_PHOTOS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_leader_guesses_no_fleet_for_the_visits_that_it_finds() {
+        let photos_a_minute = |visits| {
+            let pace = Pace::at_first(visits);
+            visits * pace.photos * 60 * SECOND / pace.open
+        };
+        assert_eq!([5, 20, 1_000].map(photos_a_minute), [24, 96, 90]);
+    }
 }

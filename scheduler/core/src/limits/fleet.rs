@@ -113,6 +113,10 @@ pub const PROFILED_MAX: usize = 16;
 pub const RECENT_LOAD_MINUTES: usize = 60;
 /// Number of past minutes from which the steady load is computed: it is their median number of photos a minute.
 pub const STEADY_MINUTES: usize = 5;
+/// A load is unbroken if each of this many past minutes had at least half of it.
+pub const UNBROKEN_MINUTES: usize = 8;
+/// A load that came in more than half of this many past minutes stays steady through pauses of three minutes.
+pub const ON_AND_OFF_MINUTES: usize = 15;
 /// For how many weeks the load of each quarter hour of the week is remembered.
 pub const PROFILE_WEEKS: usize = 10;
 /// A leader counts arriving photos by the pair (arrival time, deadline). This is the maximum number of pairs for one

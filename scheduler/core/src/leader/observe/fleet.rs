@@ -61,6 +61,8 @@ pub(crate) fn with_health<'a>(
     let versions = super::versions::needs(state, &mut needs);
     expected.extend(state.wants_canary().then(Expected::canary));
     for need in &mut needs {
+        let spec = need.spec;
+        let pace = |worker| pace(worker).filter(|_| health.trusts(worker, spec));
         need.slower = super::running::slower(state, market, need, control.policy.ready, clock_rate, &pace);
     }
     let mut units = workers(state, now, market, &needs, &pools, clock_rate, pace);
@@ -125,7 +127,12 @@ fn expected(state: &State, now: Time, market: &MarketView) -> Vec<Expected> {
         (!is_spent && !is_served && state.sleep_of(env).is_none()).then(|| Expected {
             env,
             recogniser: recogniser.to_owned(),
-            locality: locality(state, env, &market.home.region, true),
+            locality: locality(
+                state,
+                env,
+                &market.home.region,
+                state.version() >= crate::version::REAL_WORK,
+            ),
         })
     };
     let active = state.active_visits(now).into_keys();
@@ -341,8 +348,8 @@ fn workers<'a>(
             });
         let running = |spec| {
             pace(id)
-                .and_then(|pace| pace.running.get(&spec))
-                .map_or(0, |us| *us)
+                .and_then(|pace| Some(pace.unscaled(spec, *pace.running.get(&spec)?, worker.join.slots)))
+                .unwrap_or(0)
         };
         let oldest = state
             .runs

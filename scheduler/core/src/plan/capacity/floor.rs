@@ -94,8 +94,7 @@ pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
     scheduled.chain(foreseen.map(expected)).chain(visited).collect()
 }
 
-/// The floors (minimums of machines) for a steady stream of photos. They keep a few machines for the next photos while
-/// no photo waits.
+/// The floors (minimums of machines) for a steady stream of photos. They keep machines for the next photos, and buy none.
 pub fn steady(fleet: &Fleet) -> Vec<Floor> {
     let lately = fleet.forecasts.iter().filter(|one| one.quarter == Forecast::NOW);
     lately.map(expected).collect()

@@ -40,11 +40,7 @@ pub fn releases(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Fl
             .any(|shortfall| unit.speeds.contains_key(&shortfall.spec))
     };
     let stays = |unit: &&Unit| unit.machine.is_none() || unit.leaves || is_dear(unit) || is_wanted(unit);
-    let steady = if is_busy(fleet) {
-        Vec::new()
-    } else {
-        floor::steady(fleet)
-    };
+    let steady = floor::steady(fleet);
     let mut guard = FloorGuard::new(fleet, floors.iter().chain(&steady));
     let mut gone: Vec<&Unit> = Vec::new();
     let mut grounds = Vec::new();

@@ -320,7 +320,11 @@ impl Spread<'_, '_> {
         let first = &self.offers[first];
         let costs = |at: usize| {
             let offer = &self.offers[at];
-            if self.headroom(at) == 0 || !self.may_follow(first, offer) {
+            // A machine takes its share of all photos, however little was missing. So only a smaller one may be dearer.
+            let is_dear = matches!(self.want, Want::Photos { .. })
+                && offer.vcpus >= first.vcpus
+                && !CostLimit::ALIKE.allows(first, offer);
+            if self.headroom(at) == 0 || !self.may_follow(first, offer) || is_dear {
                 return None;
             }
             let machines = u32::try_from(left.div_ceil(self.does[at])).ok()?;

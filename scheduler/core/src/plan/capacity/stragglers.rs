@@ -5,6 +5,7 @@
 
 use super::floor::{Floor, FloorGuard};
 use super::headroom::Headroom;
+use super::launches::alone;
 use super::offers::{Offer, offers_for};
 use super::release::{has_unassigned, release_of};
 use super::{Release, ReleaseGrounds};
@@ -38,20 +39,24 @@ fn moved(now: Time, fleet: &Fleet, unit: &Unit) -> Option<Release> {
     let rest = running.checked_sub(usual).filter(|rest| *rest > fleet.ready())?;
     // The small machine is at most as cheap as a slot of this one.
     let again = running.saturating_add(rest);
-    if unit.held * again * TIMES >= rest * u64::from(unit.slots) {
+    let slots = unit.slots_for(spec);
+    // The machine may also hold photos of other specs, and they would begin again too.
+    let held = fleet
+        .needs
+        .iter()
+        .filter(|other| unit.speeds.contains_key(&other.spec));
+    let due = held.filter_map(|other| other.due.first()?.0).min();
+    let left = due.map_or(u64::MAX, |due| due.0.saturating_sub(now.0));
+    if unit.held * again * TIMES >= rest * u64::from(slots) || again >= left {
         return None;
     }
     let room = Headroom::new(now, fleet);
     let (offers, _) = offers_for(now, fleet, spec, &room.free);
-    let left = need
-        .due
-        .first()?
-        .0
-        .map_or(u64::MAX, |due| due.0.saturating_sub(now.0));
-    let in_time = |offer: &&Offer| offer.speed.slots < unit.slots && offer.ready.saturating_add(again) < left;
-    let mut small = offers.iter().filter(in_time).map(|offer| {
+    let in_time = |offer: &&Offer| offer.speed.slots < slots && offer.ready.saturating_add(again) < left;
+    let mut small = offers.iter().filter(in_time).filter_map(|offer| {
         let machines = unit.held.div_ceil(offer.speed.slots.max(1).into()) as u32;
-        cost(offer.hourly(machines), offer.ready.saturating_add(again))
+        let may_buy = room.exceeded_cap(need.env, &alone(offer, machines)).is_none();
+        may_buy.then(|| cost(offer.hourly(machines), offer.ready.saturating_add(again)))
     });
     let grounds = ReleaseGrounds::Stragglers {
         photos: unit.held,

@@ -121,6 +121,8 @@ impl Queue {
     /// the spec gets an equal share of the machines.
     pub fn of(fleet: &Fleet, need: &Need, left: Option<u128>) -> Queue {
         let (mut rate, mut money, mut slots) = (0, 0, 0u64);
+        // The slots in which photos of other specs may be running already.
+        let mut occupied = 0;
         let mut sharing = BTreeSet::new();
         let stays = |unit: &&Unit| !unit.leaves && !super::overpriced::is_overpriced(fleet, &unit.pool);
         for unit in fleet.units.iter().filter(stays) {
@@ -133,12 +135,28 @@ impl Queue {
             money += own * u128::from(speed.map_or(0, |speed| speed.total().0));
             rate += own;
             slots += u64::from(unit.slots_for(need.spec));
-            sharing.extend(unit.speeds.keys().copied());
+            if unit.worker.is_some() {
+                let has_own = unit.oldest.is_some_and(|(spec, us)| spec == need.spec && us > 0);
+                occupied += u64::from(unit.slots_for(need.spec).saturating_sub(has_own.into()));
+            }
+            if sharing.len() < fleet.needs.len() {
+                sharing.extend(unit.speeds.keys().copied());
+            }
         }
         let others = fleet
             .needs
             .iter()
             .filter(|other| other.spec != need.spec && sharing.contains(&other.spec));
+        // Photos that are due later take no new machine from these.
+        let last = need.due.last().and_then(|(due, _)| *due);
+        let (mut earlier, mut later) = (0, 0);
+        for (due, photos) in others.flat_map(|other| &other.due) {
+            if last.is_some_and(|last| due.is_none_or(|due| due > last)) {
+                later += photos;
+            } else {
+                earlier += photos;
+            }
+        }
         // A machine that drains finishes the photos that it has begun.
         let drains = |unit: &&Unit| unit.leaves && unit.oldest.is_some_and(|(spec, _)| spec == need.spec);
         let begun = fleet
@@ -146,7 +164,7 @@ impl Queue {
             .iter()
             .filter(drains)
             .map(|unit| unit.held.min(unit.slots_for(need.spec).into()));
-        let free = slots.saturating_sub(others.map(Need::photos).sum()) + begun.sum::<u64>();
+        let free = slots.saturating_sub(earlier + occupied.min(later)) + begun.sum::<u64>();
         let comes = u128::from(coming(fleet).get(&need.spec).copied().unwrap_or(0));
         let photos = need.photos() + soon(fleet, need);
         let while_booting = u64::try_from(comes * u128::from(fleet.ready()) / RATE);

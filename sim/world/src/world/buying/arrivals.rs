@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use rebound_core::limits::STEADY_MINUTES;
+use rebound_core::limits::{ON_AND_OFF_MINUTES, STEADY_MINUTES, UNBROKEN_MINUTES};
 use rebound_core::types::{SECOND, Time};
 
 /// One minute, in µs.
@@ -26,12 +26,18 @@ impl Arrivals {
     }
 
     /// True if photos arrived in more than half of the last [`STEADY_MINUTES`] whole minutes before the virtual time
-    /// `now`.
+    /// `now`. After a short pause, more than half of a longer time will do. How long it is depends on the leader's age.
     pub fn are_steady(&self, now: u64) -> bool {
         let (at, then) = self.last;
         let minute = (at.0 + (now - then)) / MINUTE;
-        let lately = minute.saturating_sub(STEADY_MINUTES as u64)..minute;
-        self.minutes.range(lately).count() > STEADY_MINUTES / 2
+        let busy = |last: usize| {
+            self.minutes
+                .range(minute.saturating_sub(last as u64)..minute)
+                .count()
+        };
+        let mostly = |last: usize| busy(last) > last / 2;
+        mostly(STEADY_MINUTES)
+            || busy(STEADY_MINUTES - 1) > 0 && (UNBROKEN_MINUTES..=ON_AND_OFF_MINUTES).any(mostly)
     }
 }
 
@@ -40,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn five_minutes_with_photos_are_steady_until_the_first_is_nine_minutes_ago() {
+    fn five_minutes_with_photos_are_steady_through_a_pause_of_three() {
         let mut arrivals = Arrivals::default();
         for minute in 0..5 {
             arrivals.record(Time((1_000 + minute) * MINUTE), minute * MINUTE);
@@ -48,6 +54,6 @@ mod tests {
         let steady: Vec<u64> = (4..20)
             .filter(|minute| arrivals.are_steady(minute * MINUTE))
             .collect();
-        assert_eq!(steady, [5, 6, 7, 8, 9]);
+        assert_eq!(steady, [4, 5, 6, 7, 8]);
     }
 }

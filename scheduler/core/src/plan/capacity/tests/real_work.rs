@@ -2,7 +2,7 @@
 
 use super::sizes::{Kind, LARGE, SMALL, pool_of, sells, types, wants};
 use super::*;
-use crate::plan::fleet::{Expected, VisitLoad};
+use crate::plan::fleet::{Expected, Forecast, VisitLoad};
 use crate::plan::market::{Family, Learning};
 
 fn slots(scale: &Scale) -> u32 {
@@ -68,25 +68,56 @@ fn a_promising_family_is_tried_once_with_its_smallest_machine() {
 
 #[test]
 fn a_straggler_leaves_a_large_machine_if_it_can_still_be_in_time() {
-    let moved = |running: u64, due: u64| {
+    let moved = |change: fn(&mut Fleet)| {
         let mut fleet = wants(1);
-        fleet.needs[0].due = vec![(Some(later(due)), 1)];
+        fleet.needs[0].due = vec![(Some(later(3_600)), 1)];
         fleet.units = vec![Unit {
             slots: LARGE.vcpus,
             price: MicroUsd(LARGE.price),
-            oldest: Some((SPEC, running * SECOND)),
+            oldest: Some((SPEC, 300 * SECOND)),
             ..working(1, pool_of(LARGE.name, "a", Market::Spot), None)
         }];
+        change(&mut fleet);
         let scale = plan(&fleet);
         scale
             .release
             .iter()
             .any(|release| matches!(release.grounds, ReleaseGrounds::Stragglers { photos: 1, .. }))
     };
-    assert_eq!(
-        [moved(300, 3_600), moved(30, 3_600), moved(300, 600)],
-        [true, false, false]
+    assert!(moved(|_| {}));
+    assert!(!moved(|fleet| fleet.units[0].oldest = Some((SPEC, 30 * SECOND))));
+    assert!(!moved(|fleet| fleet.needs[0].due[0].0 = Some(later(600))));
+    assert!(
+        !moved(|fleet| fleet.units[0].fewer_slots = [(SPEC, 2)].into()),
+        "it needs half of the machine"
     );
+    assert!(
+        !moved(|fleet| fleet.left = [(fleet.needs[0].env, 0)].into()),
+        "no small machine may be bought"
+    );
+}
+
+#[test]
+fn late_photos_beside_a_backlog_get_their_slots_only_once() {
+    let mut fleet = wants(2);
+    (fleet.needs[0].slower, fleet.needs[0].due) = (74_000, vec![(Some(later(60)), 2)]);
+    fleet.needs.push(Need {
+        spec: SpecId(SPEC.0 + 1),
+        slower: 0,
+        due: vec![(Some(later(86_400)), 1_000)],
+        ..fleet.needs[0].clone()
+    });
+    let is_bought = |fleet: &Fleet| plan(fleet).buy.iter().any(|buy| buy.reason.spec == SPEC);
+    assert!(is_bought(&fleet));
+    let pool = pool_of(SMALL.name, "a", Market::Spot);
+    fleet.units = vec![Unit::coming(
+        &fleet.market,
+        &fleet.needs,
+        &pool,
+        later(60),
+        MicroUsd(SMALL.price),
+    )];
+    assert!(!is_bought(&fleet));
 }
 
 #[test]
@@ -177,4 +208,50 @@ fn uploads_that_pass_a_server_are_read_in_its_zone() {
     assert_eq!(bought(&plan(&fleet))[0].2, ["a"]);
     fleet.needs[0].is_upload = true;
     assert_eq!(bought(&plan(&fleet))[0].2, ["c"]);
+}
+
+#[test]
+fn small_machines_give_way_to_a_cheaper_large_one_under_an_unbroken_load() {
+    let medium = Kind {
+        name: "m4.2xlarge",
+        vcpus: 8,
+        price: 2 * SMALL.price,
+    };
+    let machine = |number, kind: &Kind, minutes: u64| Unit {
+        slots: kind.vcpus,
+        price: MicroUsd(kind.price),
+        speeds: [(SPEC, 8 * SECOND / u64::from(kind.vcpus))].into(),
+        since: Some(Time(NOW.0 - minutes * MINUTE)),
+        ..working(number, pool_of(kind.name, "a", Market::Spot), None)
+    };
+    let mut fleet = wants(4);
+    fleet.control.policy.billing = Default::default();
+    fleet.units = Vec::from_iter((0..4).map(|number| machine(number, &SMALL, 10)));
+    let replacement = machine(4, &medium, 0);
+    fleet.market = sells(&[SMALL, medium]);
+    fleet.forecasts = vec![Forecast {
+        recogniser: "shelf".into(),
+        quarter: Forecast::NOW,
+        rate: 900_000,
+    }];
+    fleet.done = vec![[("shelf".into(), 54)].into(); 10];
+    let scale = plan(&fleet);
+    assert_eq!((types(&scale), scale.release.len()), (vec![("m4.2xlarge", 1)], 0));
+
+    let mut paused = fleet.clone();
+    paused.done[6].clear();
+    assert_eq!(plan(&paused).buy, []);
+
+    fleet.units.push(replacement.clone());
+    for _ in 0..5 {
+        let scale = plan(&fleet);
+        assert_eq!(scale.buy, []);
+        fleet.units.retain(|unit| {
+            scale
+                .release
+                .iter()
+                .all(|gone| unit.machine.as_ref() != Some(&gone.machine))
+        });
+    }
+    assert_eq!(fleet.units, [replacement]);
 }
