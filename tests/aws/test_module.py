@@ -271,7 +271,9 @@ def test_every_option_is_applied_and_taken_down(account, module, tmp_path):
         assert settings["listen"]["web"] == f"0.0.0.0:{group['Port']}"
     (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
     listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
-    rules = [rule for listener in listeners for rule in elb.describe_rules(ListenerArn=listener["ListenerArn"])["Rules"]]
+    rules = [
+        rule for listener in listeners for rule in elb.describe_rules(ListenerArn=listener["ListenerArn"])["Rules"]
+    ]
     (uploads,) = (rule for rule in rules if "/v1/uploads/*" in json.dumps(rule["Conditions"]))
     assert uploads["Actions"][0]["TargetGroupArn"] == by_check["/healthz?leader=true"]["TargetGroupArn"]
 
