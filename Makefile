@@ -116,6 +116,7 @@ test-tools: setup
 	@bash deploy/setup.sh python
 	@bash deploy/setup.sh python --moto || echo "Tests of what moto answers for will be skipped."
 	@bash deploy/setup.sh programs
+	@bash deploy/setup.sh bubblewrap "$$(uname -m)" >/dev/null || echo "Tests that make a package will fail."
 	@bash deploy/setup.sh python --web
 	@bash deploy/setup.sh node || echo "Tests of accessibility will be skipped."
 	@bash deploy/setup.sh monitoring || echo "Tests with Prometheus will be skipped."
