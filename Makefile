@@ -289,8 +289,8 @@ weeks: test-build ## A wave on each weekday of four simulated weeks, with and wi
 	@$(ENV) $(LONG) each_morning
 
 .PHONY: tables
-tables: build ## Policies on nine scenarios, and ours without its parts: docs/reference/TABLES.md; half an hour
-	@echo "tables: plays policies on nine scenarios, and writes docs/reference/TABLES.md. Half an hour."
+tables: build ## Tuned policies on twelve scenarios, and ours without its parts: docs/reference/TABLES.md; an hour or more
+	@echo "tables: plays policies on twelve scenarios, and writes docs/reference/TABLES.md. An hour or more."
 	@$(ENV) python3 scenarios/tables.py $(REBOUND)
 
 .PHONY: deadlines
