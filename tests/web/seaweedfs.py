@@ -29,7 +29,7 @@ class SeaweedFS(Process):
         self.ports = dict(zip(names, free, strict=True))
         self.endpoint = f"http://127.0.0.1:{self.ports['s3.port']}"
         flags = ["-s3", "-ip=127.0.0.1", f"-dir={folder}", "-master.telemetry=false", "-master.volumeSizeLimitMB=16"]
-        flags += ["-s3.port.iceberg=0", "-volume.max=32", *(f"-{name}={port}" for name, port in self.ports.items())]
+        flags += ["-s3.port.iceberg=0", "-volume.max=64", *(f"-{name}={port}" for name, port in self.ports.items())]
         signer = {"name": "rebound", "credentials": [{"accessKey": KEY, "secretKey": KEY}]}
         identities = [one | {"actions": ["Admin", "Read", "Write", "List"]} for one in (signer, {"name": "anonymous"})]
         (folder / "s3.json").write_text(json.dumps({"identities": identities}))

@@ -58,12 +58,17 @@ class CountingS3(http.server.ThreadingHTTPServer):
     def __init__(self, upstream: str) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.upstream, self.counted, self.lock = upstream, Counter[str](), threading.Lock()
+        self.walked = Counter[str]()
         self.refuses = self.damages = False
 
     def count(self, method: str, path: str, length: int, is_signed: bool) -> None:
         is_write = method in ("PUT", "POST") or "list-type" in path
         folder = urlsplit(path).path.split("/")[2:3]
         with self.lock:
+            # The walks over all folders of uploads come at a start and then daily, whatever the number of visits.
+            if "list-type" in path and "uploads" in path:
+                self.walked[path] += 1
+                return
             self.counted["S3 writes" if is_write else "free" if method == "DELETE" else "S3 reads"] += 1
             self.counted[f"bytes to {''.join(folder)}"] += length
             self.counted["signed" if is_signed else "unsigned"] += method == "GET" and "uploads/" in path
@@ -117,18 +122,30 @@ def test_a_hundred_visits_ask_of_s3_what_the_estimates_say(
     cluster = new_cluster(config=f'files.bucket = "s3://photos/files/"\nbackups = {toml(backups)}\ndaily = {{}}')
     use(cluster, "digest")
     client, size = cluster.client("submitter"), len(png(450))
+    today = ["daily", "today", "--all-environments", "-o", "json"]
+    until("the daily report counts", lambda: cluster.attempt(*today).returncode == 0, pause=0.3)
+
+    def upload(url: str, picture: bytes) -> None:
+        """S3 fails a request now and then. The server answers 503, and a phone sends the photo again."""
+
+        def is_taken() -> bool:
+            answer = client.put(url, content=picture)
+            assert answer.status_code in (201, 503), answer.text
+            return answer.is_success
+
+        until("the photo is taken", is_taken, pause=1)
 
     def visit(number: int) -> None:
         visit = Visit(client, f"visit-{number}")
         for photo in range(12):
-            visit.put(f"{photo:02}", png(450))
+            upload(visit.url(f"{photo:02}"), png(450))
         visit.report()
 
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(visit, range(100)))
     until("all photos are in the backups", lambda: s3.counted["backed up"] >= 1_200, 180)
     counted = s3.counted.copy()
-    print(dict(counted))
+    print(dict(counted), Counter(s3.walked.values()))
 
     words = (
         f"cost estimate --reps 25 --visits 4 --days 1 --photo-kb {size // 1000} --region us-east-1 --seeds 1 -o json"
@@ -137,7 +154,7 @@ def test_a_hundred_visits_ask_of_s3_what_the_estimates_say(
     for bill in (
         json.loads(planned.stdout)["items"],
         json.loads(cluster.run("cost", "report", "-o", "json"))["bill"],
-        json.loads(cluster.run("daily", "today", "-o", "json"))["bill"],
+        json.loads(cluster.run(*today))["bill"],
     ):
         quantity = {item["name"]: item["quantity"] for item in bill}
         print(quantity)
@@ -148,3 +165,4 @@ def test_a_hundred_visits_ask_of_s3_what_the_estimates_say(
         assert uploaded == pytest.approx(counted["bytes to backups"], rel=0.1)
         assert [item["name"] for item in bill if item["capped"]] == ["workers"]
     assert counted["signed"] == 1_200
+    assert max(s3.walked.values(), default=0) <= 3, "only the sweep, the scrub and the backups list a folder"

@@ -27,6 +27,8 @@ def test_no_request_gets_a_500_or_an_undocumented_answer(new_cluster: Callable[.
         + "[parameters]\n"
         + "".join(f'"path.{name}" = {{ dictionary = "{name}", probability = 0.7 }}\n' for name in known)
         + '"header.Prefer" = "wait=0"\n'
+        # A follower must answer /healthz?leader=true with 503. test_door.py checks that.
+        + '"query.leader" = "false"\n'
     )
     command = [Path(sys.executable).with_name("schemathesis"), "run", f"{follower.url}/v1/openapi.json"]
     # The admin belongs to another environment, or schemathesis would find her in the list of people and revoke her.
