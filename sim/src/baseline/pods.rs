@@ -14,7 +14,7 @@ use super::{BaselineKind, Buyer, Setting, Settings};
 const HPA_SYNC: u64 = 15 * SECOND;
 /// Each decision of the HPA may add this many pods, or the share `grow` if that is more.
 const HPA_PODS: u64 = 4;
-/// Time for which a node that Karpenter removes counts against the budget, in µs: it validates each decision for so long.
+/// Karpenter validates each removal of a node for 15 s. The node counts against the budget for that time, given in µs.
 const DISRUPTION: u64 = 15 * SECOND;
 
 const LATENCY: Setting = Setting {

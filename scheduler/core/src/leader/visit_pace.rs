@@ -29,7 +29,7 @@ struct Pace {
 
 impl Pace {
     /// The pace to begin with, if this many visits are open. A new leader may find a thousand. A wrong guess would then buy
-    /// a fleet, and so many visits show their true pace within seconds.
+    /// a fleet. So with more than 20 visits the guess starts low, and their photos correct it within seconds.
     fn at_first(visits: u64) -> Pace {
         if visits <= ASSUMED_VISITS {
             return ASSUMED;

@@ -216,7 +216,7 @@ pub struct Need {
     /// photos without a deadline come last.
     pub due: Vec<(Option<Time>, u64)>,
     /// How much more time the photos take than the market says, in thousandths. It is 0 unless they take over twice as
-    /// long, or have run for so long.
+    /// long. A photo that is still running counts after 75 s.
     #[serde(default, with = "Added::<16, 27>")]
     pub slower: u64,
     /// True if the photos are uploads.

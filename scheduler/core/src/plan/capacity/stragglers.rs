@@ -37,7 +37,6 @@ fn moved(now: Time, fleet: &Fleet, unit: &Unit) -> Option<Release> {
     let need = fleet.needs.iter().find(|need| need.spec == spec)?;
     let usual = need.speed_in(&fleet.market, &unit.pool)?.in_slot();
     let rest = running.checked_sub(usual).filter(|rest| *rest > fleet.ready())?;
-    // The small machine is at most as cheap as a slot of this one.
     let again = running.saturating_add(rest);
     let slots = unit.slots_for(spec);
     // The machine may also hold photos of other specs, and they would begin again too.
@@ -47,6 +46,7 @@ fn moved(now: Time, fleet: &Fleet, unit: &Unit) -> Option<Release> {
         .filter(|other| unit.speeds.contains_key(&other.spec));
     let due = held.filter_map(|other| other.due.first()?.0).min();
     let left = due.map_or(u64::MAX, |due| due.0.saturating_sub(now.0));
+    // The small machine is at most as cheap as a slot of this one.
     if unit.held * again * TIMES >= rest * u64::from(slots) || again >= left {
         return None;
     }
