@@ -19,11 +19,14 @@ import time
 from pathlib import Path
 
 import audit
+import crisps
 import httpx
 import pytest
 from account import HERE, HOME
 from harness import PROGRAMS, ROOT
+from images import colour_server
 from module import PROGRAM, tool
+from PIL import Image
 
 AWAY = "us-east-1"
 MANUAL = re.search(r"```sh\n(.*?)```", (ROOT / "deploy/aws/README.md").read_text(), re.S)[1].splitlines()
@@ -148,6 +151,19 @@ def an_own_model_reads_a_prefix(world):
     assert len(results) > 1 and version["usd"] > 0
     for result in results:
         assert (result["output"], result["version"]) == ([result["uri"].split("/")[-1]], version["digest"][:8])
+
+
+def an_image_reads_uploads(world):
+    real = sorted(crisps.FOLDER.glob("photos/*.jpg"))[:12]
+    photos = real or sorted(ROOT.glob("agent/assets/shelves/*.jpg"))
+    with laptop(world) as run:
+        run('eval "$(tofu output -raw tunnel)" &', "until rebound operator ping; do sleep 1; done")
+        run(f"rebound recogniser push --image {colour_server(world.folder / 'colours.tar')}")
+        run(f"rebound submit {shlex.join(map(str, photos))} --recogniser colours --wait")
+    results = world.json("job", "results", world.json("job", "list", "--limit", 1)[0]["job"])
+    colours = [list(Image.open(photo).resize((1, 1)).getpixel((0, 0))) for photo in photos]
+    assert [result["output"] for result in results] == colours
+    assert world.json("recogniser", "list", "colours")[0]["usd"] > 0
 
 
 def web_pages(world):
@@ -278,6 +294,7 @@ STEPS = [
     apply,
     first_report,
     an_own_model_reads_a_prefix,
+    an_image_reads_uploads,
     web_pages,
     cloud_check,
     a_worker_is_taken_back,

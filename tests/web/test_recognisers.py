@@ -1,17 +1,14 @@
 """What a pushed program gets, what it cannot reach, and what becomes of its answers."""
 
 import hashlib
-import io
 import json
 import os
 import re
-import shutil
-import subprocess
-import tarfile
 from pathlib import Path
 
 import pytest
-from harness import Cluster, need, until
+from harness import Cluster, until
+from images import archive, saved_image, with_libraries
 from pushing import Model, need_sandbox
 from rebound_client import Client
 
@@ -211,33 +208,8 @@ def test_a_folder_with_a_link_that_leads_outside_is_refused(model: Model, tmp_pa
     assert (refused.returncode, "leads outside" in refused.stderr) == (2, True)
 
 
-def archive(entries: dict[str, bytes | str | int]) -> bytes:
-    """A text is the target of a link, and a number the length that a header states."""
-    packed = io.BytesIO()
-    for name, content in entries.items():
-        entry, body = tarfile.TarInfo(name), content if isinstance(content, bytes) else b""
-        entry.mode, entry.size = 0o755, content if isinstance(content, int) else len(body)
-        if isinstance(content, str):
-            entry.type, entry.linkname = tarfile.SYMTYPE, content
-        packed.write(entry.tobuf() + body + bytes(-len(body) % 512))
-    return packed.getvalue() + bytes(1024)
-
-
-def saved_image(file: Path, layers: list[bytes], config: dict[str, object]) -> Path:
-    """Writes what `docker save` would."""
-    need("skopeo", shutil.which("skopeo"), "install the package skopeo")
-    named = {f"{hashlib.sha256(layer).hexdigest()}.tar": layer for layer in layers}
-    root = {"type": "layers", "diff_ids": [f"sha256:{name[:-4]}" for name in named]}
-    arch = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
-    described = json.dumps({"architecture": arch, "os": "linux", "config": config, "rootfs": root})
-    index = json.dumps([{"Config": "config.json", "RepoTags": ["shop/model:1"], "Layers": list(named)}])
-    file.write_bytes(archive({**named, "config.json": described.encode(), "manifest.json": index.encode()}))
-    return file
-
-
 def test_an_image_runs_with_its_layers_variables_and_folder(model: Model, tmp_path: Path) -> None:
-    libraries = re.findall(r"(/\S+) \(0x", subprocess.run(["ldd", "/bin/sh"], capture_output=True, text=True).stdout)
-    base = {path[1:]: Path(path).read_bytes() for path in ["/bin/sh", *libraries]}
+    base = with_libraries(Path("/bin/sh"))
     script = b"""echo "{\\"files\\": \\"$(echo *)\\", \\"greeting\\": \\"$GREETING $1\\"}" """
     layers = [archive({**base, "app/old": b""}), archive({"app/.wh.old": b"", "app/read": script})]
     config = {"Entrypoint": ["sh", "read"], "Cmd": ["world"], "Env": ["GREETING=hello"], "WorkingDir": "/app"}
