@@ -236,7 +236,18 @@ fn what_cannot_be_run_is_refused() {
 
 #[test]
 fn all_agents_reconnect_after_each_kill() {
-    let figures = bench(&["agents", "--workers", "5", "--kills", "2", "--photos-each", "1"]);
+    let figures = bench(&[
+        "agents",
+        "--workers",
+        "5",
+        "--kills",
+        "2",
+        "--photos-each",
+        "1",
+        "--stand-ins",
+        "3",
+    ]);
+    assert_eq!(figures["busy"]["agents"], 8);
     assert!(number(&figures, "/busy/peak_rss_mib") > 0.0, "{figures}");
     assert_eq!(figures["reconnected_ms"].as_array().map(Vec::len), Some(2));
     for time in ["/first_photo_ms", "/reconnected_ms/0", "/reconnected_ms/1"] {

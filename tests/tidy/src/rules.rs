@@ -95,7 +95,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-trials",
-        "agent-protocol client console core dev proto scheduler shelf sim",
+        "agent-protocol client console core dev proto scheduler shelf sim tls",
     ),
     (
         "rebound",

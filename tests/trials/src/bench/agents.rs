@@ -3,6 +3,7 @@
 //! connections use TLS. Start with [`run`].
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,10 +11,13 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
 use rebound_core::limits::WORKERS_MAX;
+use rebound_core::types::SECOND;
 use rebound_dev::local::{DataDir, Layout, LocalCluster, Quantiles, call_failed, round};
-use rebound_proto::v1::JobSpec;
+use rebound_proto::v1::{AddTokenRequest, JobSpec};
 use rebound_scheduler::config::TlsMode;
+use rebound_tls::Invitation;
 use serde::Serialize;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::baseline::ms;
@@ -21,7 +25,7 @@ use super::fill::submit_small;
 use super::load::{JobPart, Photos};
 use super::resources::{Machine, Reading, Role, per_task};
 use super::scrape::Scrape;
-use super::{QUIET_WITHIN, or_logs};
+use super::{QUIET_WITHIN, or_logs, stand_in};
 
 /// Interval for polling the servers' numbers of streams and connections.
 const POLL: Duration = Duration::from_millis(20);
@@ -49,6 +53,11 @@ pub struct AgentsArgs {
     /// first photo then takes as long
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub photos_each: u64,
+    /// Add this many light stand-ins for agents while the leader is measured. They share one process, which needs as many
+    /// open files
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "photos_each")]
+    #[arg(value_parser = clap::value_parser!(u32).range(0..WORKERS_MAX as i64))]
+    pub stand_ins: u32,
     /// Folder for the data of all processes; a temporary one if not given
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
@@ -71,6 +80,8 @@ struct Figures {
 /// What the leader needs while all agents work.
 #[derive(Debug, Serialize)]
 struct Busy {
+    /// Agents and stand-ins.
+    agents: u64,
     wall_s: f64,
     cpu_us_per_photo: f64,
     /// The share of one core.
@@ -116,8 +127,8 @@ pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
         out.table(&mut table)?;
         figures.busy.iter().try_for_each(|busy| {
             out.line(&format!(
-                "With all agents busy, the leader takes {} % of a core, or {} µs a photo, and {} MiB.",
-                busy.cpu_percent, busy.cpu_us_per_photo, busy.peak_rss_mib
+                "With {} agents busy, the leader takes {} % of a core, or {} µs a photo, and {} MiB.",
+                busy.agents, busy.cpu_percent, busy.cpu_us_per_photo, busy.peak_rss_mib
             ))
         })
     })?;
@@ -140,7 +151,11 @@ async fn measure(
     }
     let busy = match args.photos_each {
         0 => None,
-        _ => Some(busy(cluster, args).await?),
+        _ => {
+            let mut stand_ins = start_stand_ins(cluster, args).await?;
+            let agents = args.workers + u64::from(args.stand_ins);
+            Some(beside(&mut stand_ins, busy(cluster, agents, args.photos_each)).await?)
+        }
     };
     let mut reconnected = Vec::new();
     for _ in 0..args.kills {
@@ -156,9 +171,51 @@ async fn measure(
     Ok((round(first_photo, 1), reconnected, busy))
 }
 
-async fn busy(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<Busy, Failure> {
+/// The running stand-ins. They end when this is dropped.
+type StandIns = JoinSet<Result<(), stand_in::Ended>>;
+
+async fn start_stand_ins(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<StandIns, Failure> {
+    let mut all = StandIns::new();
     let leader = all_connected(cluster, args.workers).await?;
-    let (client, photos) = (cluster.client(), args.workers * args.photos_each);
+    let request = AddTokenRequest {
+        lasts_us: 3_600 * SECOND,
+        uses: args.stand_ins.max(1),
+        ..Default::default()
+    };
+    let token = cluster.client().add_token(request).await;
+    let token = token.map_err(call_failed("an invitation for stand-ins"))?;
+    let invitation = Arc::new(Invitation {
+        servers: vec![cluster.addresses().swap_remove(leader)],
+        fingerprint: token.fingerprint,
+        secret: token.secret,
+    });
+    for number in 1..=u64::from(args.stand_ins) {
+        all.spawn(stand_in::run(
+            invitation.clone(),
+            format!("stand-in-{number}"),
+            PHOTO_US,
+        ));
+        if number % STARTS_AT_ONCE as u64 == 0 {
+            beside(&mut all, all_connected(cluster, args.workers + number)).await?;
+        }
+    }
+    Ok(all)
+}
+
+/// Waits for `work`, but fails as soon as a stand-in ends.
+async fn beside<T>(
+    stand_ins: &mut StandIns,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        done = work => done,
+        Some(why) = stand_ins.join_next() => Err(Failure::failed(format!("a stand-in has ended: {why:?}"))),
+    }
+}
+
+async fn busy(cluster: &mut LocalCluster, agents: u64, photos_each: u64) -> Result<Busy, Failure> {
+    let leader = all_connected(cluster, agents).await?;
+    let (client, photos) = (cluster.client(), agents * photos_each);
     let (before, began) = (Reading::now(cluster).await?, Instant::now());
     let mut jobs = Vec::new();
     for first in (0..photos).step_by(JOB_PHOTOS as usize) {
@@ -174,6 +231,7 @@ async fn busy(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<Busy, Fai
     let cpu_us_per_photo = per_task(&processes, photos).leader;
     let own = processes.iter().find(|process| process.role == Role::Leader);
     Ok(Busy {
+        agents,
         wall_s: round(wall_s, 1),
         cpu_us_per_photo,
         cpu_percent: round(cpu_us_per_photo * photos as f64 / 1e4 / wall_s, 1),

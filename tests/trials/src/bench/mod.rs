@@ -20,6 +20,7 @@ pub mod reports;
 pub mod resources;
 pub mod scrape;
 mod shelf_like;
+mod stand_in;
 pub mod throughput;
 mod trace;
 pub mod visits;
