@@ -29,10 +29,12 @@ PARTS = {
     },
     "small-bursts": {
         "without:stream=1": "without expecting that photos keep coming",
-        "without:cheaper=1": "without replacing machines by cheaper ones",
         "without:resize=1": "without replacing machines that are too large",
     },
-    "300-reps": {"without:visits=1": "without sizing for open visits"},
+    "300-reps": {
+        "without:visits=1": "without sizing for open visits",
+        "without:cheaper=1": "without replacing machines by cheaper ones",
+    },
     "new-cluster": {"default:try_percent=0": "without trying other families"},
     "slow-photos": {"without:running=1": "without learning from running photos"},
     "heavy-tail": {"without:stragglers=1": "without moving stragglers"},
@@ -59,7 +61,7 @@ SCENARIOS = [
 ]
 IN_TIME = 1.0  # percent of photos that may be late
 COLUMNS = [
-    ("USD", "cost_usd", ".2f"),
+    ("USD", "cost_usd", ".3f"),
     ("× least", "times_least", ".2f"),
     ("× plain", "times_plain_least", ".2f"),
     ("× whole", "times_whole", ".2f"),

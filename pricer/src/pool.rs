@@ -224,6 +224,9 @@ pub fn matches_pattern(pattern: &str, text: &str) -> bool {
 /// matches every pool. A pattern may name the region instead of the zone, because zone ids do not begin with the
 /// region's name.
 pub fn is_selected(patterns: &[String], pool: &Pool) -> bool {
+    if patterns.is_empty() {
+        return true;
+    }
     let of_region = Pool {
         zone_id: pool.region.clone(),
         ..pool.clone()
@@ -235,7 +238,7 @@ pub fn is_selected(patterns: &[String], pool: &Pool) -> bool {
             matches_pattern(pattern, whole) || matches_pattern(pattern, short)
         })
     };
-    patterns.is_empty() || patterns.iter().any(one)
+    patterns.iter().any(one)
 }
 
 #[cfg(test)]

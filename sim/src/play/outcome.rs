@@ -126,6 +126,8 @@ pub struct Outcome {
     pub machines: u64,
     /// Highest number of machines that ran or were starting at the same time.
     pub machines_most: u64,
+    /// Time from the first submit until there were that many, in µs.
+    pub machines_most_after_us: u64,
     /// Highest total number of vCPUs of the machines that ran or were starting at the same time.
     pub vcpus_most: u64,
     /// Number of launches committed to the log.

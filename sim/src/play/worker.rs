@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Duration;
 
 use rebound_core::command::TaskResults;
+use rebound_core::event::Cause;
 use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::{TURN_ANSWERS, WORKER_HEARTBEAT};
 use rebound_core::records::{Row, RowsBuilder};
@@ -37,6 +38,16 @@ struct Running {
     began: u64,
     spec: SpecId,
     work: usize,
+}
+
+/// An attempt that has ended, and is not reported yet.
+struct Attempt {
+    job: JobId,
+    fence: Fence,
+    task: u64,
+    cause: Option<Cause>,
+    began: u64,
+    ended: u64,
 }
 
 /// What the photos of a job are.
@@ -101,7 +112,7 @@ pub struct SimWorker {
     /// Index of the first run with remaining photos.
     first: usize,
     running: BinaryHeap<Reverse<Running>>,
-    done: Vec<(JobId, Fence, u64, u64, u64)>,
+    done: Vec<Attempt>,
     heartbeat: u64,
     /// For each spec: its work, and the mean time of its photos.
     service: BTreeMap<SpecId, (usize, Ewma)>,
@@ -183,6 +194,24 @@ impl SimWorker {
         for held in &self.runs {
             self.service.entry(held.run.spec).or_default().0 = held.photos.work;
         }
+        if desired.drain {
+            self.hand_back_unstarted(now);
+        }
+    }
+
+    /// Like a real agent, a worker that drains finishes only the photos that it has begun.
+    fn hand_back_unstarted(&mut self, now: u64) {
+        for AssignedRun { run, next, .. } in &mut self.runs {
+            self.done.extend((*next..=run.last).map(|task| Attempt {
+                job: run.job,
+                fence: run.fence,
+                task,
+                cause: Some(Cause::Released),
+                began: now,
+                ended: now,
+            }));
+            *next = run.last + 1;
+        }
     }
 
     /// Receives the notice that the worker's machine will be taken back at `at`.
@@ -243,8 +272,14 @@ impl SimWorker {
             reader.running -= 1;
             self.worked += took / u64::from(reader.parallel);
             self.service.entry(photo.spec).or_default().1.record(took);
-            self.done
-                .push((photo.job, photo.fence, photo.task, photo.began, photo.ends));
+            self.done.push(Attempt {
+                job: photo.job,
+                fence: photo.fence,
+                task: photo.task,
+                cause: None,
+                began: photo.began,
+                ended: photo.ends,
+            });
             self.start_next(photo.ends);
         }
     }
@@ -300,16 +335,19 @@ impl SimWorker {
     }
 
     fn report(&mut self) -> Option<WorkerMessage> {
-        self.done.sort_unstable();
+        self.done
+            .sort_unstable_by_key(|attempt| (attempt.job, attempt.fence, attempt.task));
         let mut results: Vec<(TaskResults, RowsBuilder)> = Vec::new();
-        for (job, fence, task, began, ended) in self.done.drain(..) {
+        for attempt in self.done.drain(..) {
+            let (job, fence, task, cause) = (attempt.job, attempt.fence, attempt.task, attempt.cause);
             let row = Row {
-                started: Time(began),
-                ended: Time(ended),
+                started: Time(attempt.began),
+                ended: Time(attempt.ended),
                 output: b"1",
             };
             let next = |(report, builder): &&mut (TaskResults, RowsBuilder)| {
-                report.job == job && report.fence == fence && report.first + builder.len() == task
+                (report.job, report.fence, report.cause) == (job, fence, cause)
+                    && report.first + builder.len() == task
             };
             if let Some((_, builder)) = results.last_mut().as_mut().filter(|last| next(last)) {
                 builder.push(row);
@@ -321,7 +359,7 @@ impl SimWorker {
                 job,
                 first: task,
                 fence,
-                cause: None,
+                cause,
                 rows: RowsBuilder::default().finish(),
                 logs: Vec::new(),
                 version: None,

@@ -122,7 +122,8 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
 mod tests {
     #[test]
     fn photos_are_read_while_parts_of_the_cloud_stay_broken() {
-        for seed in 1..=6 {
+        // In the last, a frozen machine drains. Its timeouts must not look like slow photos.
+        for seed in (1..=6).chain([9_903_045]) {
             let outcome = super::run(seed, |world| world);
             assert_eq!(outcome.violations, [""; 0], "seed {seed}: {}", outcome.faults);
         }

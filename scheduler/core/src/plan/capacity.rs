@@ -18,7 +18,6 @@ mod canary;
 mod floor;
 mod headroom;
 mod launches;
-mod merge;
 mod min_size;
 mod offers;
 mod overpriced;
@@ -111,9 +110,6 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         if shortfalls.is_empty() && scale.buy.is_empty() {
             scale.buy = resize::buys(now, fleet, &floors);
         }
-        if shortfalls.is_empty() && scale.buy.is_empty() {
-            scale.buy = merge::buys(now, fleet, &floors);
-        }
         if scale.buy.is_empty() {
             scale.buy.extend(probe::buy(now, fleet, &floors));
         }
@@ -152,9 +148,6 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         }
         if scale.release.is_empty() && shortfalls.is_empty() {
             scale.release = replace::replaced(now, fleet, &floors);
-        }
-        if scale.release.is_empty() && shortfalls.is_empty() {
-            scale.release = merge::releases(now, fleet, &floors);
         }
         if scale.release.is_empty() && shortfalls.is_empty() {
             scale.release = resize::outgrown(now, fleet, &floors);

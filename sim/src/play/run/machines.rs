@@ -58,7 +58,10 @@ impl Simulation<'_> {
     fn update_peaks(&mut self) {
         let on = || self.cloud.on().map(|(_, one)| u64::from(one.vcpus));
         let (machines, vcpus) = (on().count() as u64, on().sum());
-        self.outcome.machines_most = self.outcome.machines_most.max(machines);
+        if machines > self.outcome.machines_most {
+            self.outcome.machines_most = machines;
+            self.outcome.machines_most_after_us = self.now - self.first_submit.unwrap_or(self.now);
+        }
         self.outcome.vcpus_most = self.outcome.vcpus_most.max(vcpus);
     }
 

@@ -1,9 +1,14 @@
 //! What real days have: slow photos, heavy tails, reps, several tenants and outages. The cluster knows no speeds.
 
+use rebound_core::event::Cause;
 use rebound_core::policy::Schedule;
+use rebound_core::replica::{Desired, DesiredRun, WorkerMessage};
+use rebound_core::types::{InstanceId, WorkerId};
+use rebound_pricer::catalogue::Catalogue;
 
 use super::listed::{FAMILIES, of_families};
 use super::*;
+use crate::play::worker::SimWorker;
 
 fn new_cluster(waves: Vec<Wave>) -> Scenario {
     let mut scenario = of_families(&FAMILIES, waves);
@@ -97,4 +102,43 @@ fn a_schedule_keeps_machines_for_a_recogniser_of_the_scenario_and_is_refused_for
     scenario.policy.schedules[0].recogniser = "shelf".into();
     let error = play(&scenario).unwrap_err().to_string();
     assert!(error.contains("schedule.recogniser is `shelf`"), "{error}");
+}
+
+#[test]
+fn a_worker_that_drains_hands_back_the_photos_that_it_has_not_begun() {
+    let scenario = scenario(market(Era::Modern), Vec::new());
+    let catalogue = Catalogue::built_in().unwrap();
+    let mut worker = SimWorker::new(InstanceId("i-1".into()), 1, "c5.large", &scenario, &catalogue);
+    worker.welcome(WorkerId(1), 0);
+    let mut assign = |drain| {
+        let run = DesiredRun {
+            env: Default::default(),
+            job: Default::default(),
+            first: 0,
+            last: 2,
+            fence: Default::default(),
+            spec: Default::default(),
+            trace: Default::default(),
+            alone: false,
+        };
+        let desired = Desired {
+            term: Default::default(),
+            generation: 0,
+            runs: vec![run],
+            specs: Default::default(),
+            drain,
+        };
+        worker.on_desired(desired, 0, |_| Default::default());
+        worker.work(0)
+    };
+    assign(false);
+    let [
+        WorkerMessage::Results {
+            results, running: 1, ..
+        },
+    ] = &assign(true)[..]
+    else {
+        panic!("it does not report at once, or has stopped its photo");
+    };
+    assert_eq!((results[0].first, results[0].cause), (1, Some(Cause::Released)));
 }

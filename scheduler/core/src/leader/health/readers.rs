@@ -173,7 +173,12 @@ impl Readers {
             leader.failing_workers.of(*worker).is_none() && !self.condemned.contains(worker)
         });
         self.trust.clear();
-        let before = std::mem::take(&mut self.suspects);
+        let before = self.suspects.clone();
+        // Only active workers are judged anew. A suspect that drains stays one, or its times would count as the photos'.
+        self.suspects.retain(|(worker, _), _| {
+            let worker = state.workers.live(*worker);
+            worker.is_some_and(|worker| worker.state != SessionState::Active)
+        });
         let failed = leader.failed.samples(state);
         let specs: BTreeSet<SpecId> = state
             .jobs

@@ -58,6 +58,14 @@ pub(super) fn serves(fleet: &Fleet, offer: &Offer, unit: &Unit) -> bool {
     is_near && own.all(|need| offer.quote.holds(&need.resources))
 }
 
+/// True if a pool is in no doubt, and its machines count for the floors that a replaced machine may count for.
+pub(super) fn may_replace(offer: &Offer, floors: &[Floor]) -> bool {
+    offer.suspicion == 0
+        && floors
+            .iter()
+            .all(|floor| floor.on_demand || floor.accepts(offer.pool))
+}
+
 /// Where the photos are: the region of the first spec that has work. The result does not restrict the regions to buy
 /// in, because [`serves`] checks which regions the environments allow.
 pub(super) fn home(fleet: &Fleet) -> Locality {
@@ -160,20 +168,12 @@ fn survey<T>(
     let worked_on = fleet.needs.first().map(|need| &need.recogniser);
     let recogniser = worked_on.or(floors.first().map(|floor| &floor.recogniser))?;
     let (offers, _) = ranked_offers(now, fleet, recogniser, &home(fleet));
-    // The machine to replace may count for a floor (a minimum of machines), so its replacement must count too.
-    let counts = |offer: &&Offer| {
-        floors
-            .iter()
-            .all(|floor| floor.on_demand || floor.accepts(offer.pool))
-    };
-    let spot = offers
-        .iter()
-        .filter(|offer| offer.pool.market == Market::Spot && offer.suspicion == 0);
     // Try the best pool of each size and region, not only the best pool overall. The overall best may have large
     // machines, which cost little per photo but more per hour than the small machine to be replaced.
     let mut sizes = BTreeSet::new();
-    let best = spot
-        .filter(counts)
+    let best = offers
+        .iter()
+        .filter(|offer| offer.pool.market == Market::Spot && may_replace(offer, floors))
         .filter(|offer| sizes.insert((&offer.pool.region, offer.vcpus)));
     let paid = paid_for(fleet);
     let mut each = best.map(|offer| (offer, overpaid(now, fleet, recogniser, offer, &paid)));

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::floor::{self, Floor, FloorGuard};
 use super::offers::{Offer, paid_for, ranked_offers, ready_in};
 use super::release::release_of;
-use super::replace::{home, is_starting, launch, serves, without};
+use super::replace::{home, is_starting, launch, may_replace, serves, without};
 use super::shortfall::{RATE, shortfalls};
 use super::{AheadReason, Buy, Release, ReleaseGrounds};
 use crate::plan::fleet::{Fleet, MINUTE, Unit};
@@ -82,9 +82,11 @@ fn can_handle(rates: &Rates, load: &BTreeMap<&str, u64>, policy: &BuyingPolicy) 
 /// Adds the throughput of one machine of `pool` to `rates`. Pass `halves` = 2 to add all of it, or 1 to add half.
 fn add<'a>(fleet: &'a Fleet, rates: &mut Rates<'a>, pool: &Pool, halves: u32) {
     for (name, speeds) in &fleet.market.speeds {
-        let rate = speeds
-            .get(pool)
-            .map_or(0, |speed| RATE / u128::from(speed.us_per_photo.max(1)));
+        let needs = fleet.needs.iter().filter(|need| need.recogniser == *name);
+        let slower = needs.map(|need| need.slower).max().unwrap_or(0);
+        let rate = speeds.get(pool).map_or(0, |speed| {
+            RATE / u128::from(speed.slowed(slower).us_per_photo.max(1))
+        });
         *rates.entry(name).or_default() += rate * u128::from(halves) / 2;
     }
 }
@@ -183,14 +185,12 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
     let Some(large) = large.into_iter().find(|one| halved(one) && half_idle(one)) else {
         return Vec::new();
     };
-    let (mut offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
-    offers.retain(|offer| offer.suspicion == 0);
+    let (offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
     let cheap = offers
         .iter()
         .filter(|offer| offer.price().0 <= large.unit.price.0 / 2);
     let fits = cheap.filter(|offer| {
-        let counted = |floor: &Floor| floor.on_demand || floor.accepts(offer.pool);
-        !offer.is_limited() && serves(fleet, offer, large.unit) && floors.iter().all(counted)
+        !offer.is_limited() && serves(fleet, offer, large.unit) && may_replace(offer, floors)
     });
     let smaller = fits.filter_map(|offer| smaller(now, fleet, &loads, &large, offer));
     let best = smaller.min_by_key(|one| (one.price, one.row.vcpus, one.row.pool));

@@ -379,9 +379,36 @@ pub fn stops(
             rests.push(StopSpare { machine, idle });
         }
     }
+    if !gone.is_empty() {
+        // A stopped machine is ready sooner than a new one. It would start again for deadlines that are hopeless now.
+        release::keep_needed(now, &with_stopped(fleet, &gone), shortfalls, &mut gone);
+    }
     release::keep_needed(now, fleet, shortfalls, &mut gone);
     rests.truncate(gone.len().min(DRAINS_PER_PLAN_MAX));
     rests
+}
+
+/// A copy of the fleet in which these machines may be started, as if they had stopped. They stay among its units.
+fn with_stopped(fleet: &Fleet, units: &[&Unit]) -> Fleet {
+    let mut after = fleet.clone();
+    for unit in units {
+        let (used, vcpus) = (&mut after.committed, release::vcpus(fleet, &unit.pool));
+        used.instances = used.instances.saturating_sub(1);
+        used.vcpus = used.vcpus.saturating_sub(vcpus);
+        if let Some(at) = fleet.quota_of(&unit.pool) {
+            after.quotas[at].used = after.quotas[at].used.saturating_sub(vcpus as u32);
+        }
+        after
+            .stopped
+            .extend(unit.machine.clone().map(|machine| StoppedSpare {
+                machine,
+                pool: unit.pool.clone(),
+                stopped: true,
+                stopping: None,
+                price: unit.price,
+            }));
+    }
+    after
 }
 
 /// Machines to release because the cloud did not stop them within `join_within` and probably never will. They run and

@@ -208,6 +208,20 @@ fn machines_on_demand_are_bought_to_stand_still_and_are_stopped_when_idle() {
 }
 
 #[test]
+fn a_spare_does_not_stop_if_it_would_start_again_at_once() {
+    let mut fleet = keeping(20, 40, 2);
+    fleet.units = vec![
+        idle(1, Market::OnDemand),
+        working(2, pool("a", Market::Spot), None),
+    ];
+    fleet.committed.instances = 2;
+    assert_eq!(plan(&fleet).stop.len(), 1);
+    // The other machine cannot do these in time. A new one would come too late to help, but a stopped one would not.
+    fleet.needs[0].due = vec![(Some(later(50)), 70)];
+    assert_eq!(plan(&fleet).stop, []);
+}
+
+#[test]
 fn hot_ones_stay_and_one_with_work_never_stops() {
     let mut fleet = keeping(1_100, 120, 10);
     fleet.stopped = (0..5).map(|n| resting(n, true)).collect();

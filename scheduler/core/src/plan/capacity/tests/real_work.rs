@@ -2,8 +2,9 @@
 
 use super::sizes::{Kind, LARGE, SMALL, pool_of, sells, types, wants};
 use super::*;
-use crate::plan::fleet::{Expected, Forecast, VisitLoad};
+use crate::plan::fleet::{Expected, VisitLoad};
 use crate::plan::market::{Family, Learning};
+use crate::state::{Doubt, Fault, Part};
 
 fn slots(scale: &Scale) -> u32 {
     scale
@@ -211,47 +212,30 @@ fn uploads_that_pass_a_server_are_read_in_its_zone() {
 }
 
 #[test]
-fn small_machines_give_way_to_a_cheaper_large_one_under_an_unbroken_load() {
-    let medium = Kind {
-        name: "m4.2xlarge",
-        vcpus: 8,
-        price: 2 * SMALL.price,
+fn no_probe_is_bought_for_photos_that_wait_beside_an_idle_worker() {
+    let mut fleet = fleet(&[(Some(later(3_600)), 20)]);
+    let doubt = Doubt {
+        fault: Fault::NoJoin,
+        words: String::new(),
+        tries: 1,
+        since: NOW,
+        at: NOW,
+        counts_from: NOW,
+        retry: NOW,
+        template: 0,
+        spec: SpecId::default(),
     };
-    let machine = |number, kind: &Kind, minutes: u64| Unit {
-        slots: kind.vcpus,
-        price: MicroUsd(kind.price),
-        speeds: [(SPEC, 8 * SECOND / u64::from(kind.vcpus))].into(),
-        since: Some(Time(NOW.0 - minutes * MINUTE)),
-        ..working(number, pool_of(kind.name, "a", Market::Spot), None)
-    };
-    let mut fleet = wants(4);
-    fleet.control.policy.billing = Default::default();
-    fleet.units = Vec::from_iter((0..4).map(|number| machine(number, &SMALL, 10)));
-    let replacement = machine(4, &medium, 0);
-    fleet.market = sells(&[SMALL, medium]);
-    fleet.forecasts = vec![Forecast {
-        recogniser: "shelf".into(),
-        quarter: Forecast::NOW,
-        rate: 900_000,
-    }];
-    fleet.done = vec![[("shelf".into(), 54)].into(); 10];
-    let scale = plan(&fleet);
-    assert_eq!((types(&scale), scale.release.len()), (vec![("m4.2xlarge", 1)], 0));
-
-    let mut paused = fleet.clone();
-    paused.done[6].clear();
-    assert_eq!(plan(&paused).buy, []);
-
-    fleet.units.push(replacement.clone());
-    for _ in 0..5 {
-        let scale = plan(&fleet);
-        assert_eq!(scale.buy, []);
-        fleet.units.retain(|unit| {
-            scale
-                .release
-                .iter()
-                .all(|gone| unit.machine.as_ref() != Some(&gone.machine))
-        });
-    }
-    assert_eq!(fleet.units, [replacement]);
+    let broken = pool("a", Market::Spot);
+    fleet
+        .control
+        .doubts
+        .0
+        .insert(Part::Zone(broken.region, broken.zone_id), doubt);
+    fleet.units = vec![working(1, pool("b", Market::Spot), None)];
+    assert!(matches!(
+        plan(&fleet).buy[0].reason.ahead,
+        Some(AheadReason::Probe(_))
+    ));
+    fleet.units = vec![working(1, pool("b", Market::Spot), Some(NOW))];
+    assert_eq!(plan(&fleet).buy, []);
 }

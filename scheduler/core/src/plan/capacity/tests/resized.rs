@@ -86,6 +86,12 @@ fn a_large_machine_that_is_needed_stays() {
     let mut burst = trickle(&[24; 30]);
     burst.needs[0].due[0].1 = 3_000;
     assert!(plan(&burst).is_empty());
+    // No photo has ended, because each takes a hundred times as long as the market says.
+    let mut slow = trickle(&[0; 30]);
+    slow.units.extend((2..8).map(small));
+    assert!(!plan(&slow).release.is_empty());
+    slow.needs[0].slower = 99_000;
+    assert!(plan(&slow).is_empty());
     // The machine joined a minute ago.
     let mut new = trickle(&[24; 30]);
     new.units[0].since = Some(Time(NOW.0 - MINUTE));
