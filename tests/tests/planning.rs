@@ -266,6 +266,8 @@ fn an_estimate_needs_only_reps_and_a_region_and_names_the_source_of_each_price()
         "1",
         "--region",
         "af-south-1",
+        "--beside",
+        "batch",
     ];
     let estimate = json(folder.path(), &args);
     let number = |value: &Value| value.as_f64().expect("a number");
@@ -285,6 +287,14 @@ fn an_estimate_needs_only_reps_and_a_region_and_names_the_source_of_each_price()
     let names = Vec::from_iter(choices.iter().filter_map(|choice| choice["name"].as_str()));
     assert_eq!(names[0], "visit_wait = 30s");
     assert!(names.ends_with(&["machines for the peak", "Lambda"]), "{names:?}");
+    assert!(
+        names[3].starts_with("a model of batch:"),
+        "it is tuned: {names:?}"
+    );
+    assert!(
+        number(&choices[3]["usd"]) < number(&choices[4]["usd"]),
+        "{estimate}"
+    );
     assert!(number(&choices[0]["p95_wait_s"]) < 30.0, "{estimate}");
     for (wrong, says) in [
         (["--region", "mars-1", "--wait", "30s"], "write one of af-south-1"),
@@ -318,4 +328,16 @@ fn a_setting_that_a_scenario_cannot_play_is_refused_with_its_line() {
             "{more}: {done:?}"
         );
     }
+}
+
+#[test]
+fn stragglers_that_were_moved_do_not_make_the_next_wave_look_slow() {
+    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
+    let compared = json(
+        &scenarios,
+        &["sim", "compare", "heavy-tail.toml", "--seeds", "1", "--no-bounds"],
+    );
+    let policy = &compared[0]["policies"][0];
+    // A slot for each photo of a wave would take thousands.
+    assert!(policy["vcpus_most"].as_u64().expect("a number") < 500, "{policy}");
 }

@@ -69,6 +69,10 @@ pub struct EstimateArgs {
     /// Number of servers; by default 3 from 100 reps or 9 600 photos a day on, else 1
     #[arg(long, value_name = "1|3", value_parser = ["1", "3"])]
     server_count: Option<String>,
+    /// Also price the workers under these policies: files, or models of other systems from `rebound sim policies`. A model
+    /// gets its best settings, which takes minutes
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    beside: Vec<String>,
     /// Number of simulated days
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=100))]
     seeds: u64,
@@ -215,16 +219,20 @@ fn choice(trial: &Trial, outcomes: &[Outcome], day: &Day, photos: f64, rest: f64
         MicroUsd(mean(|outcome| outcome.micro_usd) as u64).dollars(),
         mean(|outcome| outcome.photos),
     );
-    let is_rebound = trial.policy.baseline.is_none();
-    // Machines for the peak run day and night.
-    let times = if is_rebound {
-        photos / played
-    } else {
+    let times = if trial
+        .policy
+        .baseline
+        .as_ref()
+        .is_some_and(|baseline| baseline.kind.name == "peak")
+    {
+        // These machines run day and night.
         MONTH_HOURS * HOUR as f64 / day.lasts as f64
+    } else {
+        photos / played
     };
     Choice {
         name: trial.name.clone(),
-        is_rebound,
+        is_rebound: trial.policy.baseline.is_none(),
         workers_usd: usd * times,
         usd: rest + usd * times,
         p50_wait_s: Some(mean(|outcome| outcome.wait_after_wave.p50_us) / SECOND as f64),

@@ -17,12 +17,7 @@ const LATER_MAX: u64 = 1;
 pub fn tuned(case: &Case, threads: Option<usize>) -> Result<Vec<Policy>, Failure> {
     let (given, seed) = (case.policies()?, case.seeds().start);
     let mut names = Vec::from_iter(given.iter().map(|policy| policy.name.clone()));
-    let sweeps = Vec::from_iter(given.iter().map(|policy| {
-        let foreign = policy.baseline.as_ref().filter(|baseline| baseline.is_foreign());
-        foreign
-            .map(|baseline| baseline.kind.sweep(&policy.name))
-            .filter(|sweep| sweep.len() > 1)
-    }));
+    let sweeps = Vec::from_iter(given.iter().map(sweep));
     // All are loaded together, so that they get the same caps as in the comparison.
     let all = policies(&Vec::from_iter(
         names.iter().chain(sweeps.iter().flatten().flatten()).cloned(),
@@ -48,12 +43,21 @@ pub fn tuned(case: &Case, threads: Option<usize>) -> Result<Vec<Policy>, Failure
     policies(&names)
 }
 
+/// The names of all combinations of settings to try; `None` if there is nothing to tune.
+pub fn sweep(policy: &Policy) -> Option<Vec<String>> {
+    let foreign = policy
+        .baseline
+        .as_ref()
+        .filter(|baseline| baseline.is_foreign())?;
+    Some(foreign.kind.sweep(&policy.name)).filter(|sweep| sweep.len() > 1)
+}
+
 /// The position of the best outcome. One that beats `ours` comes first: it is cheaper, has no more late photos, and no
 /// higher median age. Otherwise it is the cheapest of those that are in time.
 ///
 /// `wait` has a work with visits, and the wait that its reps should have. Settings that reach it, or else come nearest,
 /// count as in time.
-fn best(all: &[&Outcome], ours: &Outcome, wait: Option<(usize, u64)>) -> Option<usize> {
+pub fn best(all: &[&Outcome], ours: &Outcome, wait: Option<(usize, u64)>) -> Option<usize> {
     let least = all.iter().map(|outcome| outcome.late_photos).min()?;
     let rank = |outcome: &Outcome| {
         let is_sooner = outcome.late_photos <= ours.late_photos && outcome.age.p50_us <= ours.age.p50_us;

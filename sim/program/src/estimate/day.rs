@@ -20,7 +20,7 @@ use rebound_sim::rng::Rng;
 
 use super::EstimateArgs;
 use crate::case::outcome;
-use crate::{Policy, policies};
+use crate::{Policy, in_parallel, policies, tune};
 
 const MINUTE: u64 = 60 * SECOND;
 const WORKING_DAY: u64 = 8 * HOUR;
@@ -164,12 +164,47 @@ impl<'a> Day<'a> {
             .filter(|wait| *wait > photo && !(has_reps && *wait == self.wait));
         let mut trials = vec![ours(self.wait, None)];
         trials.extend(others.map(|wait| ours(wait, (!has_reps).then_some(MicroUsd(0)))));
+        for name in &self.args.beside {
+            trials.push(self.at_its_best(name, &trials[0])?);
+        }
         trials.push(Trial {
             name: "machines for the peak".to_owned(),
             policy: all[1].clone(),
             deadline: self.wait.max(2 * photo),
         });
         Ok(trials)
+    }
+
+    /// Another policy, with the deadline of `ours`. A model of another system gets its best settings under the first seed.
+    fn at_its_best(&self, name: &str, ours: &Trial) -> Result<Trial, Failure> {
+        let trial = |name: &String| {
+            // Beside `default`, it gets the same caps.
+            let both = policies(&["default".to_owned(), name.clone()]);
+            let policy = both.map_err(|failure| failure.at("--beside"))?.swap_remove(1);
+            let is_model = policy
+                .baseline
+                .as_ref()
+                .is_some_and(|baseline| baseline.is_foreign());
+            Ok(Trial {
+                name: if is_model {
+                    format!("a model of {name}")
+                } else {
+                    name.clone()
+                },
+                policy,
+                deadline: ours.deadline,
+            })
+        };
+        let given = trial(&name.to_owned())?;
+        let Some(names) = tune::sweep(&given.policy) else {
+            return Ok(given);
+        };
+        let mut all = names.iter().map(trial).collect::<Result<Vec<_>, Failure>>()?;
+        let played = Vec::from_iter([ours].into_iter().chain(&all));
+        let outcomes = in_parallel(&played, None, |trial| self.play(trial, 1))?;
+        let wait = self.args.reps.map(|_| (0, self.wait));
+        let best = tune::best(&Vec::from_iter(&outcomes[1..]), &outcomes[0], wait);
+        Ok(best.map_or(given, |at| all.swap_remove(at)))
     }
 
     /// True if Lambda can run the model.
