@@ -14,12 +14,14 @@ import statistics
 import subprocess
 import sys
 import time
+from collections import defaultdict
 from pathlib import Path
 
 from harness import ROOT, Cluster, temporary_cluster, until
 from pushing import Model
 
 ROUNDS = 3
+SETTINGS = 'env.OMP_NUM_THREADS = "1"\n[resources]\nmemory_mib = 1500'
 UV = str(Path(sys.executable).with_name("uv"))
 SERVE = re.findall(r"```python\n(.*?)```", (ROOT / "docs/apps/MODELS.md").read_text(), re.S)[0]
 
@@ -64,7 +66,7 @@ def processor_seconds(roots: list[int]) -> float:
 
 
 def resnet(cluster: Cluster) -> Model:
-    model = Model(cluster, cluster.folder).write("", 'env.OMP_NUM_THREADS = "1"\n[resources]\nmemory_mib = 1500')
+    model = Model(cluster, cluster.folder).write("", SETTINGS)
     (model.folder / "serve.py").write_text(SERVE)
     download = [
         "tool",
@@ -105,7 +107,13 @@ def start_peer(model: Model, name: str, photos: list[Path]) -> subprocess.Popen[
 
 def photo(cluster: Cluster, photos: list[Path]) -> None:
     model = resnet(cluster)
-    times: dict[str, list[float]] = {"plain": [], "ray": [], "rebound": [], "of it, the servers": []}
+    (single,) = model.versions()
+    # The model still reads photo by photo, but their results reach the servers together.
+    together = SERVE.replace("serve(recognise)", "serve(lambda photos: map(recognise, photos), batch=True)")
+    (model.write("", f"concurrency = 8\n{SETTINGS}").folder / "serve.py").write_text(together)
+    versions = {"rebound": single, "rebound, 8 at a time": model.push()}
+    (model.folder / "serve.py").write_text(SERVE)
+    times: dict[str, list[float]] = defaultdict(list)
     listed = cluster.folder / "photos.txt"
     listed.write_text("\n".join(cluster.photos.add(path.read_bytes()) for path in photos))
     ours = [one.process.pid for one in [*cluster.servers, *cluster.workers] if one.process]
@@ -117,13 +125,16 @@ def photo(cluster: Cluster, photos: list[Path]) -> None:
                 print(file=peer.stdin, flush=True)
                 labels[name] = answer(peer)
                 times[name].append(processor_seconds([peer.pid]) - before)
-        of_servers = processor_seconds(ours[:-1])
-        before = processor_seconds(ours) + sum(os.times()[2:4])
-        job = model.ask("submit", listed, "--recogniser", model.name, "--wait")[0]["job"]
-        results = model.ask("job", "results", job)
-        times["rebound"].append(processor_seconds(ours) + sum(os.times()[2:4]) - before)
-        times["of it, the servers"].append(processor_seconds(ours[:-1]) - of_servers)
-        assert [result["output"]["top"][0]["label"] for result in results] == labels["plain"] == labels["ray"]
+        for name, version in versions.items():
+            cluster.run("recogniser", "use", version)
+            model.read([photos[0].read_bytes()])
+            of_servers = processor_seconds(ours[:-1])
+            before = processor_seconds(ours) + sum(os.times()[2:4])
+            job = model.ask("submit", listed, "--recogniser", model.name, "--wait")[0]["job"]
+            results = model.ask("job", "results", job)
+            times[name].append(processor_seconds(ours) + sum(os.times()[2:4]) - before)
+            times[f"{name}, of it the servers"].append(processor_seconds(ours[:-1]) - of_servers)
+            assert [result["output"]["top"][0]["label"] for result in results] == labels["plain"] == labels["ray"]
     for name, seconds in times.items():
         ratios = sorted(round(own / plain, 3) for own, plain in zip(seconds, times["plain"], strict=True))
         print(
