@@ -10,6 +10,7 @@ import subprocess
 import sys
 import sysconfig
 import tarfile
+from collections.abc import Mapping
 from pathlib import Path
 
 import PIL
@@ -34,7 +35,7 @@ http.server.ThreadingHTTPServer(("", 8080), Handler).serve_forever()
 """
 
 
-def archive(entries: dict[str, bytes | str | int]) -> bytes:
+def archive(entries: Mapping[str, bytes | str | int]) -> bytes:
     """A text is the target of a link, and a number the length that a header states."""
     packed = io.BytesIO()
     for name, content in entries.items():
@@ -46,7 +47,7 @@ def archive(entries: dict[str, bytes | str | int]) -> bytes:
     return packed.getvalue() + bytes(1024)
 
 
-def saved_image(file: Path, layers: list[bytes], config: dict[str, object]) -> Path:
+def saved_image(file: Path, layers: list[bytes], config: Mapping[str, object]) -> Path:
     """Writes what `docker save` would."""
     need("skopeo", shutil.which("skopeo"), "install the package skopeo")
     named = {f"{hashlib.sha256(layer).hexdigest()}.tar": layer for layer in layers}
