@@ -4,7 +4,6 @@
 use super::floor::{self, Floor};
 use super::headroom::Headroom;
 use super::offers::{Offer, RejectedPool, offers_holding};
-use super::release::has_unassigned;
 use super::replace::{is_starting, launch};
 use super::spread::CostLimit;
 use super::{AheadReason, Buy, NotChosen};
@@ -56,16 +55,9 @@ pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
     if due.is_empty() {
         return None;
     }
-    // If photos wait beside an idle worker, something else holds them back, such as their environment's limit. A probe would
-    // get none either.
-    let is_held_back = |spec| {
-        let idles = |unit: &Unit| unit.idle.is_some() && !unit.leaves && unit.speeds.contains_key(&spec);
-        has_unassigned(fleet) && fleet.units.iter().any(idles)
-    };
     let needs = fleet
         .needs
         .iter()
-        .filter(|need| !is_held_back(need.spec))
         .map(|need| (need.spec, &need.recogniser, &need.locality, Some(need)));
     let floors = floors
         .iter()

@@ -4,7 +4,6 @@ use super::sizes::{Kind, LARGE, SMALL, pool_of, sells, types, wants};
 use super::*;
 use crate::plan::fleet::{Expected, VisitLoad};
 use crate::plan::market::{Family, Learning};
-use crate::state::{Doubt, Fault, Part};
 
 fn slots(scale: &Scale) -> u32 {
     scale
@@ -209,33 +208,4 @@ fn uploads_that_pass_a_server_are_read_in_its_zone() {
     assert_eq!(bought(&plan(&fleet))[0].2, ["a"]);
     fleet.needs[0].is_upload = true;
     assert_eq!(bought(&plan(&fleet))[0].2, ["c"]);
-}
-
-#[test]
-fn no_probe_is_bought_for_photos_that_wait_beside_an_idle_worker() {
-    let mut fleet = fleet(&[(Some(later(3_600)), 20)]);
-    let doubt = Doubt {
-        fault: Fault::NoJoin,
-        words: String::new(),
-        tries: 1,
-        since: NOW,
-        at: NOW,
-        counts_from: NOW,
-        retry: NOW,
-        template: 0,
-        spec: SpecId::default(),
-    };
-    let broken = pool("a", Market::Spot);
-    fleet
-        .control
-        .doubts
-        .0
-        .insert(Part::Zone(broken.region, broken.zone_id), doubt);
-    fleet.units = vec![working(1, pool("b", Market::Spot), None)];
-    assert!(matches!(
-        plan(&fleet).buy[0].reason.ahead,
-        Some(AheadReason::Probe(_))
-    ));
-    fleet.units = vec![working(1, pool("b", Market::Spot), Some(NOW))];
-    assert_eq!(plan(&fleet).buy, []);
 }
