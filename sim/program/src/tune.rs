@@ -49,7 +49,7 @@ pub fn sweep(policy: &Policy) -> Option<Vec<String>> {
         .baseline
         .as_ref()
         .filter(|baseline| baseline.is_foreign())?;
-    Some(foreign.kind.sweep(&policy.name)).filter(|sweep| sweep.len() > 1)
+    Some(foreign.kind.sweep(&policy.name)).filter(|sweep| sweep.iter().any(|name| *name != policy.name))
 }
 
 /// The position of the best outcome. One that beats `ours` comes first: it is cheaper, has no more late photos, and no
@@ -72,6 +72,13 @@ pub fn best(all: &[&Outcome], ours: &Outcome, wait: Option<(usize, u64)>) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_single_combination_that_is_left_still_gets_its_settings() {
+        let all = policies(&["batch:photos=4".into(), "batch:photos=4:benchmarked=0".into()]).unwrap();
+        assert_eq!(sweep(&all[0]), Some(vec!["batch:photos=4:benchmarked=1".into()]));
+        assert_eq!(sweep(&all[1]), None);
+    }
 
     #[test]
     fn the_best_settings_are_those_that_beat_us_or_else_the_cheapest_in_time() {
