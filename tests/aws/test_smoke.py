@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import re
 import shlex
 import shutil
 import signal
@@ -177,7 +176,8 @@ def test_a_whole_run_with_a_burst(world):
         assert smoke.end() == 0
     check_launches(world, HOME)
     assert "Refused launches:\n  none" in smoke.said
-    assert re.search(r"\d s  .*rebound report monday --watch\n", smoke.said)
+    upload = 'aws s3 cp --recursive visits/visit-0001 "$(tofu output -raw photos)S0001/monday/"'
+    assert f" s  {upload} && rebound report monday --watch\n" in smoke.said
     assert smoke.unproved().startswith("\n  a domain")
     consoles = [one.read_text() for one in world.folder.glob("rebound-smoke-*/console-*.log")]
     assert sum("the server is started" in one for one in consoles) == 2
