@@ -161,6 +161,12 @@ impl Baseline {
         self.kind.ours.is_none()
     }
 
+    /// True if it keeps machines at times when no photos come.
+    pub fn keeps_machines(&self) -> bool {
+        let has_floor = self.settings.0.get("floor").is_some_and(|slots| *slots > 0.0);
+        has_floor || [peak::ALWAYS.name, peak::HOURS.name, ours::FLOOR.name].contains(&self.kind.name)
+    }
+
     /// Creates the baseline's buyer for a scenario.
     ///
     /// # Errors

@@ -299,6 +299,11 @@ fn an_estimate_needs_only_reps_and_a_region_and_names_the_source_of_each_price()
     for (wrong, says) in [
         (["--region", "mars-1", "--wait", "30s"], "write one of af-south-1"),
         (["--region", "eu-west-1", "--wait", "5s"], "which takes 7.2 s"),
+        (["--region", "af-south-1", "--beside", "floor"], "keeps machines"),
+        (
+            ["--region", "af-south-1", "--beside", "tracking:floor=2"],
+            "keeps machines",
+        ),
     ] {
         let done = rebound(folder.path(), &[&args[..6], &wrong].concat());
         assert!(done.code == Some(2) && done.stderr.contains(says), "{done:?}");

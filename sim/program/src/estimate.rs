@@ -219,13 +219,7 @@ fn choice(trial: &Trial, outcomes: &[Outcome], day: &Day, photos: f64, rest: f64
         MicroUsd(mean(|outcome| outcome.micro_usd) as u64).dollars(),
         mean(|outcome| outcome.photos),
     );
-    let times = if trial
-        .policy
-        .baseline
-        .as_ref()
-        .is_some_and(|baseline| baseline.kind.name == "peak")
-    {
-        // These machines run day and night.
+    let times = if trial.runs_all_month() {
         MONTH_HOURS * HOUR as f64 / day.lasts as f64
     } else {
         photos / played

@@ -22,7 +22,7 @@ const LATENCY: Setting = Setting {
     about: "the share of the deadline in which pods shall do the backlog, in percent",
     usual: 50.0,
     bounds: (1.0, 100.0),
-    tried: &[10.0, 25.0, 50.0, 75.0],
+    tried: &[5.0, 10.0, 25.0, 50.0, 75.0],
 };
 const BATCH: Setting = Setting {
     name: "batch",

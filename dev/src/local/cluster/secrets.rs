@@ -104,6 +104,12 @@ impl LocalCluster {
         let Some(file) = self.invitation() else {
             return Ok(());
         };
+        let saved = self.new_invitation(workers).await?.save(&file);
+        saved.map_err(|error| Failure::failed(error.to_string()))
+    }
+
+    /// Asks the cluster for an invitation for this number of workers.
+    pub async fn new_invitation(&self, workers: u32) -> Result<Invitation, Failure> {
         let request = v1::AddTokenRequest {
             lasts_us: WORKERS_JOIN.as_micros() as u64,
             uses: workers,
@@ -111,14 +117,12 @@ impl LocalCluster {
         };
         let wire = self.client().add_token(request).await;
         let wire = wire.map_err(call_failed("an invitation for workers"))?;
-        let invitation = Invitation {
+        Ok(Invitation {
             // The agents ignore the server addresses in the invitation. They connect to the addresses in their option
             // `--server`: the servers, or proxies in front of them.
             servers: wire.servers,
             fingerprint: wire.fingerprint,
             secret: wire.secret,
-        };
-        let saved = invitation.save(&file);
-        saved.map_err(|error| Failure::failed(error.to_string()))
+        })
     }
 }

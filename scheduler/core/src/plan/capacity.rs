@@ -88,6 +88,7 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
     let mix = spares::mix(now, fleet);
     let mut floors = floor::floors(now, fleet);
     floors.extend(spares::floors(fleet, mix.as_ref()));
+    let mut kept = Vec::new();
     if fleet.control.brake.is_none() {
         let bought_for = if shortfall::is_time(now, fleet, &shortfalls) {
             &shortfalls[..]
@@ -124,7 +125,10 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
                 wanted.is_private = fleet.market.private_regions.contains(&wanted.region);
             }
         }
-        scale.stop = spares::stops(now, fleet, mix.as_ref(), &shortfalls, &floors);
+        if let Some(mix) = mix.as_ref().filter(|_| shortfalls.is_empty()) {
+            kept = spares::kept(now, fleet, mix, &floors);
+            scale.stop = spares::stops(now, fleet, &kept);
+        }
     }
     let late = shortfall::late(now, fleet);
     let paced = (!late.is_empty())
@@ -143,6 +147,8 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
     // steps below run only if those above stop and release none, and at most one of them releases machines.
     if scale.stop.is_empty() && scale.release.is_empty() {
         scale.release = release::releases(now, fleet, &shortfalls, &floors);
+        let is_kept = |machine: &_| kept.iter().any(|unit| unit.machine.as_ref() == Some(machine));
+        scale.release.retain(|release| !is_kept(&release.machine));
         if scale.release.is_empty() {
             scale.release = patience::releases(now, fleet, &floors);
         }

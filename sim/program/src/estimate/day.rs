@@ -13,6 +13,7 @@ use rebound_dev::command::market::{photo, plain_scenario};
 use rebound_pricer::bill;
 use rebound_pricer::catalogue::{Arch, Catalogue, Kind};
 use rebound_pricer::on_demand::{Listed, OnDemand};
+use rebound_sim::baseline::Baseline;
 use rebound_sim::play::generated::begins;
 use rebound_sim::play::listed::listed;
 use rebound_sim::play::{Era, Outcome, Wave, Work};
@@ -55,6 +56,36 @@ pub struct Trial {
     pub name: String,
     pub policy: Policy,
     deadline: u64,
+}
+
+impl Trial {
+    /// A policy that `--beside` names. It gets the caps of `default`.
+    fn beside(name: &str, deadline: u64) -> Result<Trial, Failure> {
+        let both = policies(&["default".to_owned(), name.to_owned()]);
+        let policy = both.map_err(|failure| failure.at("--beside"))?.swap_remove(1);
+        let (buying, baseline) = (&policy.buying, policy.baseline.as_ref());
+        let keeps_machines = buying.spares.is_some()
+            || buying.schedules.iter().any(|schedule| schedule.at_least > 0)
+            || baseline.is_some_and(Baseline::keeps_machines);
+        let is_model = baseline.is_some_and(Baseline::is_foreign);
+        let trial = Trial {
+            name: format!("{}{name}", if is_model { "a model of " } else { "" }),
+            policy,
+            deadline,
+        };
+        if keeps_machines && !trial.runs_all_month() {
+            let why = format!(
+                "{name} keeps machines while no photos come, but an estimate plays only working hours; play whole days with `rebound sim compare`"
+            );
+            return Err(Failure::usage(why).at("--beside"));
+        }
+        Ok(trial)
+    }
+
+    /// True if the same machines run day and night.
+    pub fn runs_all_month(&self) -> bool {
+        (self.policy.baseline.as_ref()).is_some_and(|baseline| baseline.kind.name == "peak")
+    }
 }
 
 fn failed(error: impl ToString) -> Failure {
@@ -164,8 +195,11 @@ impl<'a> Day<'a> {
             .filter(|wait| *wait > photo && !(has_reps && *wait == self.wait));
         let mut trials = vec![ours(self.wait, None)];
         trials.extend(others.map(|wait| ours(wait, (!has_reps).then_some(MicroUsd(0)))));
-        for name in &self.args.beside {
-            trials.push(self.at_its_best(name, &trials[0])?);
+        if !self.args.beside.is_empty() {
+            let (deadline, ours) = (trials[0].deadline, self.play(&trials[0], 1)?);
+            for name in &self.args.beside {
+                trials.push(self.at_its_best(name, deadline, &ours)?);
+            }
         }
         trials.push(Trial {
             name: "machines for the peak".to_owned(),
@@ -175,35 +209,17 @@ impl<'a> Day<'a> {
         Ok(trials)
     }
 
-    /// Another policy, with the deadline of `ours`. A model of another system gets its best settings under the first seed.
-    fn at_its_best(&self, name: &str, ours: &Trial) -> Result<Trial, Failure> {
-        let trial = |name: &String| {
-            // Beside `default`, it gets the same caps.
-            let both = policies(&["default".to_owned(), name.clone()]);
-            let policy = both.map_err(|failure| failure.at("--beside"))?.swap_remove(1);
-            let is_model = policy
-                .baseline
-                .as_ref()
-                .is_some_and(|baseline| baseline.is_foreign());
-            Ok(Trial {
-                name: if is_model {
-                    format!("a model of {name}")
-                } else {
-                    name.clone()
-                },
-                policy,
-                deadline: ours.deadline,
-            })
-        };
-        let given = trial(&name.to_owned())?;
+    /// Another policy. A model of another system gets the settings that do best beside `ours` under the first seed.
+    fn at_its_best(&self, name: &str, deadline: u64, ours: &Outcome) -> Result<Trial, Failure> {
+        let given = Trial::beside(name, deadline)?;
         let Some(names) = tune::sweep(&given.policy) else {
             return Ok(given);
         };
-        let mut all = names.iter().map(trial).collect::<Result<Vec<_>, Failure>>()?;
-        let played = Vec::from_iter([ours].into_iter().chain(&all));
-        let outcomes = in_parallel(&played, None, |trial| self.play(trial, 1))?;
+        let all = names.iter().map(|name| Trial::beside(name, deadline));
+        let mut all = all.collect::<Result<Vec<_>, _>>()?;
+        let outcomes = in_parallel(&all, None, |trial| self.play(trial, 1))?;
         let wait = self.args.reps.map(|_| (0, self.wait));
-        let best = tune::best(&Vec::from_iter(&outcomes[1..]), &outcomes[0], wait);
+        let best = tune::best(&Vec::from_iter(&outcomes), ours, wait);
         Ok(best.map_or(given, |at| all.swap_remove(at)))
     }
 

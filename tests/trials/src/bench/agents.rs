@@ -11,9 +11,8 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
 use rebound_core::limits::WORKERS_MAX;
-use rebound_core::types::SECOND;
 use rebound_dev::local::{DataDir, Layout, LocalCluster, Quantiles, call_failed, round};
-use rebound_proto::v1::{AddTokenRequest, JobSpec};
+use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::TlsMode;
 use rebound_tls::Invitation;
 use serde::Serialize;
@@ -177,17 +176,9 @@ type StandIns = JoinSet<Result<(), stand_in::Ended>>;
 async fn start_stand_ins(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<StandIns, Failure> {
     let mut all = StandIns::new();
     let leader = all_connected(cluster, args.workers).await?;
-    let request = AddTokenRequest {
-        lasts_us: 3_600 * SECOND,
-        uses: args.stand_ins.max(1),
-        ..Default::default()
-    };
-    let token = cluster.client().add_token(request).await;
-    let token = token.map_err(call_failed("an invitation for stand-ins"))?;
     let invitation = Arc::new(Invitation {
         servers: vec![cluster.addresses().swap_remove(leader)],
-        fingerprint: token.fingerprint,
-        secret: token.secret,
+        ..cluster.new_invitation(args.stand_ins.max(1)).await?
     });
     for number in 1..=u64::from(args.stand_ins) {
         all.spawn(stand_in::run(

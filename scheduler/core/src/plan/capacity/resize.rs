@@ -79,7 +79,7 @@ fn can_handle(rates: &Rates, load: &BTreeMap<&str, u64>, policy: &BuyingPolicy) 
     all * u128::from(WHOLE + policy.spare) <= PARTS * u128::from(WHOLE)
 }
 
-/// Adds the throughput of one machine of `pool` to `rates`. Pass `halves` = 2 to add all of it, or 1 to add half.
+/// Adds the throughput of machines of `pool` to `rates`. `halves` counts half machines.
 fn add<'a>(fleet: &'a Fleet, rates: &mut Rates<'a>, pool: &Pool, halves: u32) {
     for (name, speeds) in &fleet.market.speeds {
         let needs = fleet.needs.iter().filter(|need| need.recogniser == *name);
@@ -117,8 +117,13 @@ fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> 
     let mut guard = FloorGuard::new(fleet, floors.iter().filter(|floor| asked(floor)));
     all.retain(|unit| guard.holds_without(unit));
     let mut rates = Rates::new();
-    let working = fleet.units.iter().filter(works);
-    working.for_each(|unit| add(fleet, &mut rates, &unit.pool, 2));
+    let mut working: BTreeMap<&Pool, u32> = BTreeMap::new();
+    for unit in fleet.units.iter().filter(works) {
+        *working.entry(&unit.pool).or_default() += 1;
+    }
+    for (pool, machines) in working {
+        add(fleet, &mut rates, pool, 2 * machines);
+    }
     let without = |unit: &'a Unit| {
         let mut own = Rates::new();
         add(fleet, &mut own, &unit.pool, 2);

@@ -348,44 +348,42 @@ pub fn starts(
     (starts, some)
 }
 
-/// Idle on-demand machines to stop and keep for a burst, until there are as many stopped machines as `mix` wants.
-pub fn stops(
-    now: Time,
-    fleet: &Fleet,
-    mix: Option<&Mix>,
-    shortfalls: &[Shortfall],
-    floors: &[Floor],
-) -> Vec<StopSpare> {
-    let Some(mix) = mix.filter(|_| shortfalls.is_empty()) else {
-        return Vec::new();
-    };
-    let mut lacking = mix.stopped.saturating_sub(fleet.stopped.len() as u32);
+/// Idle on-demand machines to keep for a burst, until there are as many stopped machines as `mix` wants. Each stops, or
+/// goes on running while photos need it. None ends as an idle machine.
+pub fn kept<'a>(now: Time, fleet: &'a Fleet, mix: &Mix, floors: &[Floor]) -> Vec<&'a Unit> {
+    let lacking = (mix.stopped as usize).saturating_sub(fleet.stopped.len());
     // A floor is a minimum number of machines. Floors with `resting` set also count stopped machines, so only the other
     // floors limit how many machines may stop.
     let mut guard = FloorGuard::new(fleet, floors.iter().filter(|floor| !floor.resting));
-    let mut gone: Vec<&Unit> = Vec::new();
-    let mut rests = Vec::new();
-    for unit in &fleet.units {
-        let may = unit.pool.market == Market::OnDemand
+    let may_stop = |unit: &&Unit| {
+        unit.pool.market == Market::OnDemand
             && unit.pool.instance_type == mix.instance_type
-            && !unit.leaves;
-        let idle = release::idle_too_long(now, fleet, unit).filter(|_| may && lacking > 0);
-        let (Some((idle, _)), Some(machine)) = (idle, unit.machine.clone()) else {
-            continue;
-        };
-        if guard.try_release(unit) {
-            lacking -= 1;
-            gone.push(unit);
-            rests.push(StopSpare { machine, idle });
-        }
+            && unit.machine.is_some()
+            && !unit.leaves
+            && release::idle_too_long(now, fleet, unit).is_some()
+            && guard.try_release(unit)
+    };
+    fleet.units.iter().filter(may_stop).take(lacking).collect()
+}
+
+/// Stops those of the [`kept`] machines that no photo needs.
+pub fn stops(now: Time, fleet: &Fleet, kept: &[&Unit]) -> Vec<StopSpare> {
+    if kept.is_empty() {
+        return Vec::new();
     }
-    if !gone.is_empty() {
-        // A stopped machine is ready sooner than a new one. It would start again for deadlines that are hopeless now.
-        release::keep_needed(now, &with_stopped(fleet, &gone), shortfalls, &mut gone);
+    let mut gone = kept.to_vec();
+    // A machine must not be missed while it stops, nor once it has stopped. Then it is ready sooner than a new one, and
+    // would start again for deadlines that are hopeless now.
+    for fleet in [&with_stopped(fleet, kept), fleet] {
+        release::keep_needed(now, fleet, &[], &mut gone);
     }
-    release::keep_needed(now, fleet, shortfalls, &mut gone);
-    rests.truncate(gone.len().min(DRAINS_PER_PLAN_MAX));
-    rests
+    let stop = |unit: &Unit| {
+        Some(StopSpare {
+            machine: unit.machine.clone()?,
+            idle: now.0.saturating_sub(unit.idle?.0),
+        })
+    };
+    gone.into_iter().filter_map(stop).collect()
 }
 
 /// A copy of the fleet in which these machines may be started, as if they had stopped. They stay among its units.

@@ -208,7 +208,7 @@ fn machines_on_demand_are_bought_to_stand_still_and_are_stopped_when_idle() {
 }
 
 #[test]
-fn a_spare_does_not_stop_if_it_would_start_again_at_once() {
+fn a_spare_neither_stops_nor_ends_if_it_would_start_again_at_once() {
     let mut fleet = keeping(20, 40, 2);
     fleet.units = vec![
         idle(1, Market::OnDemand),
@@ -218,7 +218,8 @@ fn a_spare_does_not_stop_if_it_would_start_again_at_once() {
     assert_eq!(plan(&fleet).stop.len(), 1);
     // The other machine cannot do these in time. A new one would come too late to help, but a stopped one would not.
     fleet.needs[0].due = vec![(Some(later(50)), 70)];
-    assert_eq!(plan(&fleet).stop, []);
+    let scale = plan(&fleet);
+    assert_eq!((scale.stop, scale.release), (vec![], vec![]));
 }
 
 #[test]
