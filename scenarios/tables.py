@@ -35,6 +35,7 @@ PARTS = {
         "without:visits=1": "without sizing for open visits",
         "without:cheaper=1": "without replacing machines by cheaper ones",
     },
+    "m4-2016-day": {"without:cheaper=1": "without replacing machines by cheaper ones"},
     "new-cluster": {"default:try_percent=0": "without trying other families"},
     "slow-photos": {"without:running=1": "without learning from running photos"},
     "heavy-tail": {"without:stragglers=1": "without moving stragglers"},

@@ -1,4 +1,5 @@
-//! The model knows no pushed versions, which have checks of their own. It only learns which jobs they open and refuse.
+//! The model knows no pushed versions, which have checks of their own. It only learns which jobs they open, refuse
+//! and hold back.
 
 use rebound_core::command::{Command, Entry, Open, Spec};
 use rebound_core::event::Fact;
@@ -11,22 +12,29 @@ use super::{Model, bytes_of_job};
 impl Model {
     /// Like [`Model::apply`], for a log with pushed versions. `state` has just applied the entry.
     pub fn follow(&mut self, index: Index, entry: &Entry, applied: &Applied, state: &State) {
-        match &applied.reply {
-            Err(CommandError::Invalid {
-                field: "spec.recogniser",
-                ..
-            }) => {
-                let command = Command::Ping;
-                self.apply(
-                    index,
-                    &Entry {
-                        command,
-                        ..entry.clone()
-                    },
-                );
+        let command = match (&entry.command, &applied.reply) {
+            (
+                _,
+                Err(CommandError::Invalid {
+                    field: "spec.recogniser",
+                    ..
+                }),
+            ) => Some(Command::Ping),
+            // A version can be paused while a plan for its photos is on its way into the log.
+            (Command::ApplyPlan(plan), _) => {
+                let spec = |job| state.specs.get(state.jobs.get(job)?.1.spec);
+                let mut plan = plan.clone();
+                plan.assign
+                    .retain(|piece| spec(piece.job).is_none_or(|spec| state.recognisers.gets_photos(spec)));
+                Some(Command::ApplyPlan(plan))
             }
-            _ => self.apply(index, entry),
-        }
+            _ => None,
+        };
+        let changed = command.map(|command| Entry {
+            command,
+            ..entry.clone()
+        });
+        self.apply(index, changed.as_ref().unwrap_or(entry));
         let opened = applied
             .events
             .iter()

@@ -250,6 +250,24 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_model_drops_a_plan_for_a_version_that_was_paused_meanwhile() {
+        let seed = Run {
+            first: 67,
+            count: 1,
+            twice: 0,
+            threads: 1,
+            choice: FaultFilter::default(),
+        };
+        let summary = run(&seed, || true, |_| {}, |_| {});
+        assert_eq!(summary.failed.first().map(|outcome| &outcome.violations), None);
+        let case = "plans overtaken by a pause";
+        assert!(
+            summary.counters.contains_key(case),
+            "choose a seed for which `rebound sim fuzz` counts {case:?}"
+        );
+    }
+
     /// Runs only a few seeds, so that it can be part of the normal tests. `make fuzz` runs more.
     #[test]
     fn seeds_hold_the_invariants_and_repeat() {

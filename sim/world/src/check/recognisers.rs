@@ -27,15 +27,16 @@ impl Recognisers {
         applied: &Applied,
         count: &mut impl FnMut(&'static str),
     ) -> Result<(), String> {
+        let is_paused = |pushed: &Pushed| {
+            let version = state.recognisers.get(&pushed.version);
+            version.is_some_and(|version| version.status == Status::Paused)
+        };
         for event in &applied.events {
             let Some(job) = event.job else { continue };
             let now = || state.specs.get(state.jobs.get(job)?.1.spec)?.pushed;
             match (&event.fact, self.jobs.get(&job).copied()) {
                 (Fact::JobOpened { .. }, _) => {
-                    let version = now()
-                        .filter(|pushed| pushed.is_trial)
-                        .and_then(|pushed| state.recognisers.get(&pushed.version));
-                    if version.is_some_and(|version| version.status == Status::Paused) {
+                    if now().is_some_and(|pushed| pushed.is_trial && is_paused(&pushed)) {
                         count("versions paused");
                     }
                     self.jobs.extend(now().map(|pushed| (job, pushed)));
@@ -46,6 +47,9 @@ impl Recognisers {
                     return Err(format!(
                         "W1: job {job} is assigned before its version has read its sample"
                     ));
+                }
+                (Fact::PieceDropped { .. }, Some(pushed)) if is_paused(&pushed) => {
+                    count("plans overtaken by a pause")
                 }
                 (Fact::Recorded { cause: Some(_), .. }, Some(pushed)) if pushed.is_trial => {
                     count("trials failed")
