@@ -19,6 +19,8 @@ use rebound_core::types::{EntryId, Fence, Index, JobId, Time, WorkerId};
 mod access;
 mod clock;
 mod machines;
+#[cfg(test)]
+mod tests;
 mod trials;
 
 use access::Access;
@@ -432,9 +434,12 @@ impl Model {
 
     fn join(&mut self, index: Index, mut worker: WorkerId, join: &Join) {
         let earlier = self.workers.iter().find(|(_, one)| one.name == join.name);
-        // After an upgrade, a process may say more about itself.
-        let is_same = |one: &Join| {
-            one == join || (one.nonce == join.nonce && one.platform.is_none() && join.platform.is_some())
+        // After an upgrade, a process may say more about itself. One that changes its size begins a new session.
+        let is_same = |known: &Join| {
+            let says_more = known.platform.is_none() && join.platform.is_some();
+            let stays =
+                (known.nonce, known.slots, &known.resources) == (join.nonce, join.slots, &join.resources);
+            known == join || (says_more && stays)
         };
         match earlier.map(|(id, one)| (*id, is_same(one))) {
             // The same process joined twice: its first session stays valid.
