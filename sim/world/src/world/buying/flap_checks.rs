@@ -243,6 +243,10 @@ impl World {
         } else {
             signal(&event.fact)
         };
+        if self.trace.is_on() && matches!(says, Signal::Goes(_) | Signal::Replaces) {
+            self.trace
+                .line(self.now, "-", "fleet", &format!("{:?}", event.fact));
+        }
         let Some(buying) = &mut self.buying else { return };
         let turns = buying.flap_checks.trend.update(says);
         if turns > TURNS_MAX {
