@@ -164,7 +164,7 @@ def summary(played):
             f"[{path.stem}](#{path.stem})",
             f"{ours['machines_a_wave']:.0f}" if "load" in scenario else "",
             f"{ours['cost_usd']:.2f}",
-            f"{ours['times_least']:.2f}",
+            f"{ours['times_least']:.2f}" if ours["times_least"] is not None else "",
             f"{ours['times_whole']:.2f}" if ours["times_whole"] is not None else "",
             f"{ours['late_percent']:.3f}",
             f"{ours['p50_age_s']:.0f}",
