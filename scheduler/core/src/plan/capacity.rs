@@ -146,9 +146,7 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
     // Each step judges the fleet as it is now and does not know which machines the other steps stop or release. So the
     // steps below run only if those above stop and release none, and at most one of them releases machines.
     if scale.stop.is_empty() && scale.release.is_empty() {
-        scale.release = release::releases(now, fleet, &shortfalls, &floors);
-        let is_kept = |machine: &_| kept.iter().any(|unit| unit.machine.as_ref() == Some(machine));
-        scale.release.retain(|release| !is_kept(&release.machine));
+        scale.release = release::releases(now, fleet, &shortfalls, &floors, &kept);
         if scale.release.is_empty() {
             scale.release = patience::releases(now, fleet, &floors);
         }

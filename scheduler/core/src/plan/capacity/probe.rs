@@ -7,9 +7,12 @@ use super::offers::{Offer, RejectedPool, offers_holding};
 use super::replace::{is_starting, launch};
 use super::spread::CostLimit;
 use super::{AheadReason, Buy, NotChosen};
-use crate::plan::fleet::{Fleet, MINUTE, Unit};
+use crate::plan::fleet::{Fleet, MINUTE, Need, Unit};
 use crate::state::Part;
-use crate::types::{MicroUsd, SpecId, Time};
+use crate::types::{MicroUsd, SECOND, SpecId, Time};
+
+/// Photos count as arriving for this many µs after the last one came.
+const ARRIVING: u64 = 5 * SECOND;
 
 /// Keeps the offers that are in least doubt. The best of the others joins the rejected pools.
 pub(super) fn keep_healthiest(fleet: &Fleet, offers: &mut Vec<Offer>, others: &mut Vec<RejectedPool>) {
@@ -27,6 +30,17 @@ pub(super) fn keep_healthiest(fleet: &Fleet, offers: &mut Vec<Offer>, others: &m
         others.insert(at, (best.pool.clone(), MicroUsd(best.total), NotChosen::Avoided));
         offers.retain(stays);
     }
+}
+
+/// True if a burst is at its end: no photos arrive, and each of those left has a slot on a sound worker. A probe would
+/// start while idle machines end, and would find no photo to read.
+fn is_ending(now: Time, fleet: &Fleet, need: &Need) -> bool {
+    let is_sound =
+        |unit: &&Unit| !unit.leaves && unit.worker.is_some() && unit.speeds.contains_key(&need.spec);
+    let sound = fleet.units.iter().filter(is_sound);
+    let slots: u64 = sound.map(|unit| u64::from(unit.slots_for(need.spec))).sum();
+    let is_quiet = |at: Time| now.0.saturating_sub(at.0) > ARRIVING;
+    slots >= need.photos().max(1) && fleet.last_work.is_some_and(is_quiet)
 }
 
 /// One probe, if machines are wanted and a part is due in which the policy would like to buy. It shares as little as it
@@ -58,6 +72,7 @@ pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
     let needs = fleet
         .needs
         .iter()
+        .filter(|need| !is_ending(now, fleet, need))
         .map(|need| (need.spec, &need.recogniser, &need.locality, Some(need)));
     let floors = floors
         .iter()

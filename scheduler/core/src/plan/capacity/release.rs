@@ -18,8 +18,15 @@ use crate::types::{Market, MicroUsd, Pool, SECOND, Time};
 const ASSIGNED_WITHIN: u64 = 2 * SECOND;
 
 /// Machines to release because they are idle or in pools that are too expensive. While new machines are wanted for some
-/// photos (`shortfalls`), only idle machines that cannot run these photos are released.
-pub fn releases(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Floor]) -> Vec<Release> {
+/// photos (`shortfalls`), only idle machines that cannot run these photos are released. The `spares` stay.
+pub fn releases(
+    now: Time,
+    fleet: &Fleet,
+    shortfalls: &[Shortfall],
+    floors: &[Floor],
+    spares: &[&Unit],
+) -> Vec<Release> {
+    let may_go = |unit: &&Unit| !unit.leaves && spares.iter().all(|spare| spare.machine != unit.machine);
     let mut all: Vec<Release> = Vec::new();
     let is_dear = |unit: &&Unit| super::overpriced::is_overpriced(fleet, &unit.pool);
     if shortfalls.is_empty() {
@@ -29,7 +36,7 @@ pub fn releases(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Fl
             .units
             .iter()
             .any(|unit| !unit.leaves && unit.worker.is_some() && !is_dear(&unit));
-        let dear = fleet.units.iter().filter(|unit| !unit.leaves).filter(is_dear);
+        let dear = fleet.units.iter().filter(may_go).filter(is_dear);
         for unit in dear.filter(|_| others_ready || !is_busy(fleet)) {
             all.extend(release_of(unit, EndReason::Overpriced, ReleaseGrounds::Threshold));
         }
@@ -39,7 +46,7 @@ pub fn releases(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Fl
             .iter()
             .any(|shortfall| unit.speeds.contains_key(&shortfall.spec))
     };
-    let stays = |unit: &&Unit| unit.machine.is_none() || unit.leaves || is_dear(unit) || is_wanted(unit);
+    let stays = |unit: &&Unit| unit.machine.is_none() || !may_go(unit) || is_dear(unit) || is_wanted(unit);
     let steady = floor::steady(fleet);
     let mut guard = FloorGuard::new(fleet, floors.iter().chain(&steady));
     let mut gone: Vec<&Unit> = Vec::new();

@@ -4,6 +4,7 @@
 use super::*;
 use crate::plan::fleet::Locality;
 use crate::policy::{Commitment, Escape};
+use crate::state::{Doubt, Fault, Part};
 use crate::types::EnvId;
 
 const HOME: &str = "us-east-1";
@@ -259,4 +260,29 @@ fn spot_above_the_price_on_demand_is_not_asked_for() {
     fleet.market = Arc::new(market);
     let scale = plan(&fleet);
     assert_eq!(scale.buy[0].wanted.market, Market::OnDemand);
+}
+
+#[test]
+fn no_probe_is_bought_for_the_last_photos_of_a_burst() {
+    let probes = |photos, quiet_for: u64| {
+        let mut fleet = fleet(&[(Some(later(900)), photos)]);
+        fleet.units = vec![working(1, spot("b"), None)];
+        fleet.last_work = Some(Time(NOW.0 - quiet_for * SECOND));
+        let doubt = Doubt {
+            fault: Fault::NoJoin,
+            words: String::new(),
+            tries: 1,
+            since: NOW,
+            at: NOW,
+            counts_from: NOW,
+            retry: NOW,
+            template: 0,
+            spec: SpecId::default(),
+        };
+        fleet.control.doubts.0.insert(Part::Pool(spot("a")), doubt);
+        let mut buys = plan(&fleet).buy.into_iter();
+        buys.any(|buy| matches!(buy.reason.ahead, Some(AheadReason::Probe(_))))
+    };
+    // The worker has four slots.
+    assert_eq!([probes(4, 9), probes(4, 1), probes(5, 9)], [false, true, true]);
 }
