@@ -100,6 +100,11 @@ def compare(rebound, *args, seeds=SEEDS):
     return [line | {"wait_s": line["p95_wait_s"][0]} for line in json.loads(done.stdout)[0]["policies"]]
 
 
+def cell(figure, form):
+    """A figure in a table. A missing one leaves its cell empty."""
+    return "" if figure is None else format(figure, form)
+
+
 def rows(lines, has_waves=True):
     """Lines of a table, each a name and what is known of it."""
     yield "| | " + " | ".join(name for name, _, _ in COLUMNS) + " |"
@@ -107,7 +112,7 @@ def rows(lines, has_waves=True):
     for name, line in lines:
         # Leave the column `machines_a_wave` empty if photos arrive all day: each minute would count as a wave.
         shown = [line[key] if has_waves or key != "machines_a_wave" else None for _, key, _ in COLUMNS]
-        cells = ["" if value is None else format(value, form) for value, (_, _, form) in zip(shown, COLUMNS)]
+        cells = [cell(value, form) for value, (_, _, form) in zip(shown, COLUMNS)]
         yield f"| {name} | " + " | ".join(cells) + " |"
 
 
@@ -164,8 +169,8 @@ def summary(played):
             f"[{path.stem}](#{path.stem})",
             f"{ours['machines_a_wave']:.0f}" if "load" in scenario else "",
             f"{ours['cost_usd']:.2f}",
-            f"{ours['times_least']:.2f}" if ours["times_least"] is not None else "",
-            f"{ours['times_whole']:.2f}" if ours["times_whole"] is not None else "",
+            cell(ours["times_least"], ".2f"),
+            cell(ours["times_whole"], ".2f"),
             f"{ours['late_percent']:.3f}",
             f"{ours['p50_age_s']:.0f}",
             other,

@@ -161,10 +161,10 @@ impl Baseline {
         self.kind.ours.is_none()
     }
 
-    /// True if it keeps machines at times when no photos come.
+    /// True if it keeps machines at times when no photos come, other than by a schedule of our policy.
     pub fn keeps_machines(&self) -> bool {
         let has_floor = self.settings.0.get("floor").is_some_and(|slots| *slots > 0.0);
-        has_floor || [peak::ALWAYS.name, peak::HOURS.name, ours::FLOOR.name].contains(&self.kind.name)
+        has_floor || [peak::ALWAYS.name, peak::HOURS.name].contains(&self.kind.name)
     }
 
     /// Creates the baseline's buyer for a scenario.

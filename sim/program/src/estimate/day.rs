@@ -195,12 +195,18 @@ impl<'a> Day<'a> {
             .filter(|wait| *wait > photo && !(has_reps && *wait == self.wait));
         let mut trials = vec![ours(self.wait, None)];
         trials.extend(others.map(|wait| ours(wait, (!has_reps).then_some(MicroUsd(0)))));
-        if !self.args.beside.is_empty() {
-            let (deadline, ours) = (trials[0].deadline, self.play(&trials[0], 1)?);
-            for name in &self.args.beside {
-                trials.push(self.at_its_best(name, deadline, &ours)?);
-            }
+        let beside = self
+            .args
+            .beside
+            .iter()
+            .map(|name| Trial::beside(name, trials[0].deadline));
+        let mut beside = beside.collect::<Result<Vec<_>, _>>()?;
+        if beside.iter().any(|trial| tune::sweep(&trial.policy).is_some()) {
+            let ours = self.play(&trials[0], 1)?;
+            let tuned = beside.into_iter().map(|trial| self.at_its_best(trial, &ours));
+            beside = tuned.collect::<Result<_, _>>()?;
         }
+        trials.extend(beside);
         trials.push(Trial {
             name: "machines for the peak".to_owned(),
             policy: all[1].clone(),
@@ -210,12 +216,11 @@ impl<'a> Day<'a> {
     }
 
     /// Another policy. A model of another system gets the settings that do best beside `ours` under the first seed.
-    fn at_its_best(&self, name: &str, deadline: u64, ours: &Outcome) -> Result<Trial, Failure> {
-        let given = Trial::beside(name, deadline)?;
+    fn at_its_best(&self, given: Trial, ours: &Outcome) -> Result<Trial, Failure> {
         let Some(names) = tune::sweep(&given.policy) else {
             return Ok(given);
         };
-        let all = names.iter().map(|name| Trial::beside(name, deadline));
+        let all = names.iter().map(|name| Trial::beside(name, given.deadline));
         let mut all = all.collect::<Result<Vec<_>, _>>()?;
         let outcomes = in_parallel(&all, None, |trial| self.play(trial, 1))?;
         let wait = self.args.reps.map(|_| (0, self.wait));

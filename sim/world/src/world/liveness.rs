@@ -222,10 +222,6 @@ impl World {
         let (state, counted) = (replica.state(), run.counted);
         for event in events.iter().filter(|event| event.index > counted) {
             run.counted = event.index;
-            if self.trace.is_on() {
-                self.trace
-                    .line(self.now, "-", "fact", &format!("{:?}", event.fact));
-            }
             let is_of = |number: &usize| {
                 let key = state.keys.get(event.env, &number.to_be_bytes());
                 key.is_some_and(|(job, _)| Some(job) == event.job)

@@ -243,9 +243,9 @@ impl World {
         } else {
             signal(&event.fact)
         };
-        if self.trace.is_on() && matches!(says, Signal::Goes(_) | Signal::Replaces) {
+        if self.trace.is_on() {
             self.trace
-                .line(self.now, "-", "fleet", &format!("{:?}", event.fact));
+                .line(self.now, "-", "fact", &format!("{:?}", event.fact));
         }
         let Some(buying) = &mut self.buying else { return };
         let turns = buying.flap_checks.trend.update(says);
