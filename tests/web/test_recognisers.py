@@ -49,7 +49,8 @@ def test_a_model_loads_once_forms_batches_and_gets_its_context(model: Model) -> 
         serve(read, batch=True)
     """
     model.write(program, "concurrency = 4\n[resources]\nmemory_mib = 100").push()
-    job = model.submit([b"x"] * 23 + [b"bad"], "--parameters", '{"top": 3, "shop": "Süd"}')
+    # The traceback must not contain these photos' bytes, or the agent withholds it as a quote.
+    job = model.submit([b"good photo"] * 23 + [b"bad"], "--parameters", '{"top": 3, "shop": "Süd"}')
     *good, bad = model.results(job)
     outputs = [result["output"] for result in good]
     assert [output["task"] for output in outputs] == list(range(23))
