@@ -148,6 +148,12 @@ impl Transform {
         self.linear[0][0]
     }
 
+    /// The factors by which this map scales widths and heights.
+    #[inline]
+    pub fn scales(&self) -> [f64; 2] {
+        [self.linear[0][0], self.linear[1][1]]
+    }
+
     /// The inverse map; `None` if this map mirrors, or shrinks areas to less than a hundredth.
     pub fn inverse(&self) -> Option<Transform> {
         let [[a, b], [c, d]] = self.linear;

@@ -13,6 +13,7 @@
 pub mod catalogue;
 pub mod changes;
 pub mod correction;
+mod edits;
 pub mod geometry;
 pub mod import;
 pub mod language;

@@ -9,7 +9,7 @@ const BYTES: usize = 64;
 
 /// A fingerprint of a pack: the more two packs are alike, the more of its bits agree. It lets servers group packs of
 /// different photos without a model. JSON has the tag and the bits in base64.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Look {
     /// Stands for the describer. Only looks of one describer can be compared.
@@ -25,9 +25,20 @@ impl Look {
         Look { tag, bits }
     }
 
+    /// True if the same describer has made both.
+    pub fn is_comparable(&self, other: &Look) -> bool {
+        self.tag == other.tag
+    }
+
+    /// The look in numbered pieces of 24 bits. Two views of a pack often share a piece, and unrelated packs seldom.
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = u32> {
+        let pieces = (0..).zip(self.bits.as_chunks().0);
+        pieces.map(|(number, &[a, b, c])| u32::from_le_bytes([number, a, b, c]))
+    }
+
     /// 1 for equal looks, about 0 for unrelated packs, and 0 for looks of different describers.
     pub fn likeness(&self, other: &Look) -> f32 {
-        if self.tag != other.tag {
+        if !self.is_comparable(other) {
             return 0.0;
         }
         let words = self.bits.as_chunks().0.iter().zip(other.bits.as_chunks().0);

@@ -7,16 +7,19 @@ mod displays;
 mod fixture;
 mod groups;
 mod neighbours;
+mod resemblance;
 mod rough;
 #[cfg(test)]
 mod tests;
 mod view;
+mod votes;
 
 pub use fixture::{Fixture, fixtures};
 
 use align::Alignment;
 use displays::Maps;
 use groups::{Groups, Member};
+use resemblance::Resemblance;
 use view::{Kind, View};
 
 use crate::report::Overlap;
@@ -26,10 +29,15 @@ use crate::shelf::{ItemRef, Shelf};
 const CERTAIN: f64 = 6.0;
 /// Minimum evidence (see `compare.rs`) at which two photos seem to overlap.
 const LIKELY: f64 = 1.0;
+/// The least and the most seeds that are grown for a pair of photos (see `rough.rs`). Within these bounds, all pairs
+/// share [`TRIES_IN_ALL`], which keeps a report of hundreds of photos fast.
+const TRIES: (usize, usize) = (2, 5);
+const TRIES_IN_ALL: usize = 4_000;
 
 /// Finds photos that overlap, and marks the facings, tags, gaps and displays that they show twice: each duplicate's
-/// `duplicate_of` points to the copy that is counted. Nothing is deleted. An uncertain overlap is returned as not
-/// merged, and marks no duplicates. In `shelves`, `None` stands for a photo that was not read.
+/// `duplicate_of` points to the copy that is counted. It also marks the packs that other photos outvote. Nothing is
+/// deleted. An uncertain overlap is returned as not merged, and marks no duplicates. In `shelves`, `None` stands for
+/// a photo that was not read.
 pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
     shelves.iter_mut().flatten().for_each(clear);
     let read = shelves
@@ -74,11 +82,20 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
     for group in groups.iter() {
         mark(shelves, &photos, &views, group);
     }
+    for [photo, item] in votes::outvoted(&views, &groups, &maps) {
+        if let Some(shelf) = &mut shelves[photos[photo] as usize] {
+            shelf.facings[views[photo].items[item].index].is_outvoted = true;
+        }
+    }
     displays::mark(shelves, &photos, &views, &maps, &fixtures);
     overlaps
 }
 
 fn clear(shelf: &mut Shelf) {
+    shelf
+        .facings
+        .iter_mut()
+        .for_each(|facing| facing.is_outvoted = false);
     let facings = shelf.facings.iter_mut().map(|facing| &mut facing.duplicate_of);
     let tags = shelf.tags.iter_mut().map(|tag| &mut tag.duplicate_of);
     let gaps = shelf.gaps.iter_mut().map(|gap| &mut gap.duplicate_of);
@@ -94,20 +111,22 @@ fn clear(shelf: &mut Shelf) {
 /// The pairs of photos that seem to overlap, the most certain first.
 fn alignments(views: &[View]) -> Vec<([usize; 2], Alignment)> {
     let pairs = neighbours::likely_pairs(views).into_iter();
-    let found = pairs.filter_map(|pair| Some((pair, align(&views[pair[0]], &views[pair[1]])?)));
+    let tries = (TRIES_IN_ALL / pairs.len().max(1)).clamp(TRIES.0, TRIES.1);
+    let found = pairs.filter_map(|pair| Some((pair, align(&views[pair[0]], &views[pair[1]], tries)?)));
     let mut found: Vec<_> = found.collect();
     found.sort_by(|(_, a), (_, b)| b.certainty().total_cmp(&a.certainty()));
     found
 }
 
 /// Lays two photos over each other. A detector's boxes may show a real shelf, where only a rough match is possible.
-fn align(first: &View, second: &View) -> Option<Alignment> {
-    let exact = align::align(first, second);
-    let rough = (first.is_boxed && second.is_boxed).then(|| rough::align(first, second));
+fn align(first: &View, second: &View, tries: usize) -> Option<Alignment> {
+    let resemblance = Resemblance::new(first, second);
+    let rough = (first.is_boxed && second.is_boxed).then(|| rough::align(first, second, &resemblance, tries));
+    let exact = (!resemblance.has_looks()).then(|| align::align(first, second));
     let found = rough
         .flatten()
         .into_iter()
-        .chain(exact)
+        .chain(exact.flatten())
         .filter(|found| found.evidence >= LIKELY);
     found.max_by(|a, b| a.certainty().total_cmp(&b.certainty()))
 }

@@ -22,6 +22,7 @@ mod print;
 mod rails;
 mod row;
 mod scene;
+mod strays;
 mod terms;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -58,7 +59,9 @@ pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<She
     };
     let store = index.catalogue().store(&visit.store).unwrap_or(&unlisted);
     let kinds = Vec::from_iter(photos.iter().map(|photo| visit.scene_of(photo)));
-    shelves(&seen.collect::<Vec<_>>(), &kinds, index, store, visit)
+    let (mut shelves, overlaps) = shelves(&seen.collect::<Vec<_>>(), &kinds, index, store, visit);
+    strays::remove(&mut shelves, photos, visit);
+    (shelves, overlaps)
 }
 
 /// Finds out what is on a single photo of an unknown store.
@@ -93,7 +96,7 @@ fn shelves(
     let (mut shelves, clues): (Vec<_>, Vec<_>) = photos.map(Option::unzip).unzip();
     let clues: Vec<Clues<'_>> = clues.into_iter().map(Option::unwrap_or_default).collect();
     let naming = Naming::new(&clues, index, store, visit);
-    // Names show how photos overlap, and overlapping photos then give second views of the packs.
+    // Looks or names show how photos overlap, and overlapping photos then give second views of the packs.
     if shelves.len() > 1 {
         naming.name(&mut shelves, Purpose::Alignment);
     }
@@ -134,6 +137,9 @@ fn photo<'a>(
     let mut clues = Clues::default();
     if recognised.compares_packs() {
         clues = boxes::shelf(&mut shelf, scene, index, notation);
+        for facing in &mut shelf.facings {
+            facing.look = recognised.look_of(facing.area).cloned().map(Box::new);
+        }
         clues.has_gallery = recognised.gallery.is_some();
     } else {
         words::shelf(&mut shelf, scene, index, notation);

@@ -25,7 +25,6 @@ mod compliance;
 mod corrections;
 mod coverage;
 mod displays;
-mod edits;
 mod figures;
 mod findings;
 mod layout;

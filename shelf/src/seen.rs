@@ -212,7 +212,9 @@ impl Recognised {
 
     /// True if the recogniser has compared how packs look, with a gallery or with each other.
     pub fn compares_packs(&self) -> bool {
-        let is_compared = |object: &Object| object.group.is_some() || !object.candidates.is_empty();
+        let is_compared = |object: &Object| {
+            object.look.is_some() || object.group.is_some() || !object.candidates.is_empty()
+        };
         self.gallery.is_some() || self.objects.iter().any(is_compared)
     }
 }

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::geometry::Area;
+use crate::look::Look;
 use crate::price::Price;
 
 /// What is on one photo.
@@ -108,6 +109,12 @@ pub struct Facing {
     /// True if the detector is not sure that this is a pack. Not written to JSON.
     #[serde(skip)]
     pub is_weak: bool,
+    /// True if most photos of this place show no such pack. Not written to JSON.
+    #[serde(skip)]
+    pub is_outvoted: bool,
+    /// What the pack, or one of its group, looks like. Not written to JSON.
+    #[serde(skip)]
+    pub look: Option<Box<Look>>,
     /// The category of the product that a correction has taken from the pack. Not written to JSON.
     #[serde(skip)]
     pub category: Option<Box<str>>,

@@ -182,10 +182,5 @@ fn content(one: &Item, other: &Item, before: Label) -> f64 {
 
 /// Whether an item of the other photo lies wholly within `view`. `transform` maps the other photo to `view`.
 pub fn shows(view: &View, transform: &Transform, item: &Item) -> bool {
-    let centre = transform.apply(item.centre);
-    let is_inside = |axis: usize| {
-        let margin = WHOLE * item.size[axis] * transform.scale();
-        (margin..=view.size[axis] - margin).contains(&centre[axis])
-    };
-    is_inside(0) && is_inside(1)
+    view.contains(transform, item, WHOLE)
 }

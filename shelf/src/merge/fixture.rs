@@ -8,6 +8,10 @@ use super::view::{Item, Kind, View};
 use crate::geometry::Transform;
 use crate::shelf::{ItemRef, Shelf};
 
+/// A pack links each of its photos with at most this many before and after it. Linking all would take seconds for hundreds
+/// of photos of one bay.
+const LINKS_MAX: usize = 8;
+
 /// A fixture (a shelf unit in a store), or the part of it that a series of overlapping photos covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fixture {
@@ -83,8 +87,9 @@ fn shared(photos: &[u32], read: &[&Shelf], views: &[View]) -> Shared {
     }
     let mut shared = Shared::new();
     for group in groups.values() {
-        for &[photo, item] in group {
-            for &[other, same] in group.iter().filter(|[other, _]| *other != photo) {
+        for (at, &[photo, item]) in group.iter().enumerate() {
+            let linked = &group[at.saturating_sub(LINKS_MAX)..group.len().min(at + 1 + LINKS_MAX)];
+            for &[other, same] in linked.iter().filter(|[other, _]| *other != photo) {
                 shared.entry([photo, other]).or_default().push([item, same]);
             }
         }

@@ -48,6 +48,10 @@ impl Groups {
         })
     }
 
+    pub fn has(&self, member: Member) -> bool {
+        self.of.contains_key(&member)
+    }
+
     /// The items of each group. A group that was merged into another one is empty.
     pub fn iter(&self) -> impl Iterator<Item = &[Member]> {
         self.groups.iter().map(Vec::as_slice)

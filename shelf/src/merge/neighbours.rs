@@ -30,7 +30,7 @@ pub fn likely_pairs(views: &[View]) -> Vec<[usize; 2]> {
     chosen
 }
 
-/// All pairs that share a label, the most alike first. What few photos show counts most.
+/// All pairs that have looks or share a label, the most alike first. What few photos show counts most.
 fn by_likeness(views: &[View]) -> Vec<[usize; 2]> {
     let mut shown_by: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (photo, view) in views.iter().enumerate() {
@@ -39,18 +39,37 @@ fn by_likeness(views: &[View]) -> Vec<[usize; 2]> {
             .for_each(|feature| shown_by.entry(feature).or_default().push(photo));
     }
     let mut likeness = Vec::from_iter((0..views.len()).map(|second| vec![0.0_f32; second]));
-    for photos in shown_by.values() {
+    for photos in shown_by.into_values().chain(sharing_pieces(views)) {
         for (at, second) in photos.iter().enumerate() {
-            photos[..at]
-                .iter()
-                .for_each(|first| likeness[*second][*first] += 1.0 / photos.len() as f32);
+            let (row, weight) = (&mut likeness[*second][..], 1.0 / photos.len() as f32);
+            photos[..at].iter().for_each(|first| row[*first] += weight);
         }
     }
     let of = |&[first, second]: &[usize; 2]| likeness[second][first];
     let all = (0..views.len()).flat_map(|second| (0..second).map(move |first| [first, second]));
-    let mut pairs = Vec::from_iter(all.filter(|pair| of(pair) > 0.0));
+    let has_looks = |pair: &[usize; 2]| pair.iter().all(|photo| !views[*photo].looks.is_empty());
+    let mut pairs = Vec::from_iter(all.filter(|pair| of(pair) > 0.0 || has_looks(pair)));
     pairs.sort_by(|a, b| of(b).total_cmp(&of(a)));
     pairs
+}
+
+/// For each piece of a look that several photos have, those photos in ascending order.
+fn sharing_pieces(views: &[View]) -> Vec<Vec<usize>> {
+    let mut all = Vec::new();
+    for (photo, view) in views.iter().enumerate() {
+        all.extend(
+            view.looks
+                .iter()
+                .flat_map(|shared| shared.look.pieces())
+                .map(|piece| (piece, photo)),
+        );
+    }
+    all.sort_by_key(|(piece, _)| *piece);
+    all.dedup();
+    let shared = all.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
+    shared
+        .map(|same| same.iter().map(|(_, photo)| *photo).collect())
+        .collect()
 }
 
 /// Each label by itself, with the next in its row, and with the nearest in the row below.

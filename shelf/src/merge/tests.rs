@@ -1,4 +1,5 @@
 mod accuracy;
+mod looks;
 mod store;
 
 use std::collections::{BTreeMap, BTreeSet};

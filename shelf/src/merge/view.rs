@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::geometry::Area;
+use crate::geometry::{Area, Transform};
+use crate::look::Look;
 use crate::read::letters;
-use crate::shelf::{Cut, Facing, Part, Shelf};
+use crate::shelf::{Cut, Facing, Fault, Part, Shelf};
 
 /// One photo. Lengths are in pixels.
 #[derive(Debug)]
@@ -25,6 +26,24 @@ pub struct View {
     pub rise: f64,
     /// True if a detector has found packs on the photo.
     pub is_boxed: bool,
+    /// True if a detector has read the photo, and no blur, darkness or glare hides packs from it.
+    pub is_good: bool,
+    /// The different looks of its packs.
+    pub looks: Vec<SharedLook>,
+    /// For each item the nearest others, the nearest first. Empty unless `is_boxed`.
+    pub nearest: Vec<Vec<usize>>,
+    /// The indexes of all items, from left to right.
+    across: Vec<usize>,
+}
+
+/// A look that some packs on a photo have.
+#[derive(Debug)]
+pub struct SharedLook {
+    pub look: Look,
+    /// The fraction of the photo's packs that have it.
+    pub share: f32,
+    /// The index of the first look on the photo that has the same design.
+    pub design: usize,
 }
 
 /// A facing, gap or tag.
@@ -36,6 +55,12 @@ pub struct Item {
     pub is_cut: bool,
     /// True for a facing that the photo's edge cuts off ([`Facing::is_cut`]). It counts, unless another photo shows it.
     pub is_part: bool,
+    /// For x and y, the side of such a facing that is lost: -1 for left or top, 1 for right or bottom, or else 0.
+    pub lost_side: [f64; 2],
+    /// See [`Facing::is_weak`].
+    pub is_weak: bool,
+    /// An index into [`View::looks`].
+    pub look: Option<usize>,
     /// The item's index in the list of facings, gaps or tags of its [`Shelf`] or [`Cut`].
     pub index: usize,
     pub row: u32,
@@ -95,6 +120,10 @@ pub struct Row {
 /// A pack at the photo's edge may show only part of its brand's name. That part must have at least this many letters to
 /// identify the brand.
 const LEAST_LETTERS: usize = 3;
+/// How many neighbours [`View::nearest`] has for each item.
+const NEAREST: usize = 8;
+/// An edge cuts off a facing if it is within this fraction of the facing's size.
+const AT_EDGE: f64 = 0.1;
 
 /// The numbers of products and brands.
 type Names<'a> = BTreeMap<&'a str, u32>;
@@ -177,6 +206,9 @@ impl Item {
             kind,
             is_cut: false,
             is_part: false,
+            lost_side: [0.0; 2],
+            is_weak: false,
+            look: None,
             index,
             row,
             label,
@@ -238,6 +270,7 @@ impl View {
         let pack = |at, it: &Facing, label| Item {
             confidence: it.confidence,
             is_part: it.is_cut && it.is_boxed,
+            is_weak: it.is_weak,
             ..Item::new(Kind::Facing, at, it.row, it.area, label)
         };
         let whole = shelf.facings.iter().enumerate();
@@ -257,21 +290,52 @@ impl View {
         }
         items.sort_by(|a, b| a.line().cmp(&b.line()).then(a.centre[0].total_cmp(&b.centre[0])));
         note_neighbours(&mut items);
-        complete_parts(&mut items, f64::from(shelf.width));
+        let size = size(shelf, &items);
+        note_lost_sides(&mut items, size);
+        complete_parts(&mut items);
+        let is_boxed = shelf.facings.iter().any(|facing| facing.is_boxed);
+        let mut across = Vec::from_iter(0..items.len());
+        across.sort_by(|a, b| items[*a].centre[0].total_cmp(&items[*b].centre[0]));
         let mut named: BTreeMap<Label, Vec<usize>> = BTreeMap::new();
         let known = (0..).zip(&items).filter(|(_, item)| item.label != Label::Unknown);
         known.for_each(|(at, item)| named.entry(item.label).or_default().push(at));
-        let (rows, slope) = (rows(&items), slope(&items));
+        let nearest = if is_boxed { nearest(&items) } else { Vec::new() };
+        let (rows, slope) = (
+            rows(&items),
+            median_slope(&items, &nearest).unwrap_or_else(|| slope(&items)),
+        );
         View {
             rise: rise(&rows, slope).unwrap_or(tallest(&items)),
             rows,
             named,
-            size: size(shelf, &items),
+            size,
             facing: facing(&items),
             slope,
-            is_boxed: shelf.facings.iter().any(|facing| facing.is_boxed),
+            is_boxed,
+            is_good: is_boxed && shelf.faults.iter().all(|fault| *fault == Fault::Cropped),
+            looks: share_looks(&mut items, shelf),
+            nearest,
+            across,
             items,
         }
+    }
+
+    /// The items whose centres are at most `reach` to the left or right of `x`.
+    pub fn column(&self, x: f64, reach: f64) -> &[usize] {
+        let left_of = |x: f64| self.across.partition_point(|at| self.items[*at].centre[0] < x);
+        self.across
+            .get(left_of(x - reach)..left_of(x + reach))
+            .unwrap_or_default()
+    }
+
+    /// Whether `map` puts the centre of another photo's item on this one, `margin` times its size away from the edges.
+    pub fn contains(&self, map: &Transform, item: &Item, margin: f64) -> bool {
+        let centre = map.apply(item.centre);
+        let is_inside = |axis: usize| {
+            let margin = margin * item.size[axis] * map.scale();
+            (margin..=self.size[axis] - margin).contains(&centre[axis])
+        };
+        is_inside(0) && is_inside(1)
     }
 
     /// How well the photo shows an item: whether it is whole, how much is known of it, how certain that is, and how far
@@ -285,6 +349,69 @@ impl View {
         };
         let edge = item.centre[0].min(self.size[0] - item.centre[0]);
         (!item.is_part, known, item.confidence, edge as i64)
+    }
+}
+
+#[inline]
+pub fn squared_distance(from: [f64; 2], to: [f64; 2]) -> f64 {
+    (from[0] - to[0]).powi(2) + (from[1] - to[1]).powi(2)
+}
+
+fn nearest(items: &[Item]) -> Vec<Vec<usize>> {
+    let of = |at: usize| {
+        let mut nearest: Vec<(f64, usize)> = Vec::with_capacity(NEAREST + 1);
+        for (other, item) in items.iter().enumerate() {
+            let distance = squared_distance(items[at].centre, item.centre);
+            if other != at && nearest.get(NEAREST - 1).is_none_or(|last| distance < last.0) {
+                nearest.insert(
+                    nearest.partition_point(|known| known.0 <= distance),
+                    (distance, other),
+                );
+                nearest.truncate(NEAREST);
+            }
+        }
+        nearest.into_iter().map(|(_, other)| other).collect()
+    };
+    (0..items.len()).map(of).collect()
+}
+
+/// Lists each look of the photo once, and gives the packs their indexes into that list.
+fn share_looks(items: &mut [Item], shelf: &Shelf) -> Vec<SharedLook> {
+    let mut looks: Vec<SharedLook> = Vec::new();
+    for item in items
+        .iter_mut()
+        .filter(|item| item.kind == Kind::Facing && !item.is_cut)
+    {
+        let Some(look) = shelf.facings[item.index].look.as_deref() else {
+            continue;
+        };
+        let at = looks
+            .iter()
+            .position(|known| known.look == *look)
+            .unwrap_or(looks.len());
+        if at == looks.len() {
+            let same = looks
+                .iter()
+                .position(|known| known.look.likeness(look) >= Look::SAME);
+            looks.push(SharedLook {
+                look: look.clone(),
+                share: 0.0,
+                design: same.unwrap_or(at),
+            });
+        }
+        looks[at].share += 1.0 / shelf.facings.len() as f32;
+        item.look = Some(at);
+    }
+    looks
+}
+
+fn note_lost_sides(items: &mut [Item], photo: [f64; 2]) {
+    for item in items.iter_mut().filter(|item| item.is_part) {
+        item.lost_side = [0, 1].map(|axis| {
+            let from_middle = item.centre[axis] - photo[axis] / 2.0;
+            let is_lost = from_middle.abs() + (0.5 + AT_EDGE) * item.size[axis] >= photo[axis] / 2.0;
+            if is_lost { from_middle.signum() } else { 0.0 }
+        });
     }
 }
 
@@ -305,7 +432,7 @@ fn note_neighbours(items: &mut [Item]) {
 
 /// Widens the packs that the photo's sides cut off to the width of the nearest whole pack in their row, so that their
 /// centres are where the next photo shows them.
-fn complete_parts(items: &mut [Item], photo_width: f64) {
+fn complete_parts(items: &mut [Item]) {
     for row in items.chunk_by_mut(|a, b| a.line() == b.line()) {
         let mut whole = row
             .iter()
@@ -313,12 +440,9 @@ fn complete_parts(items: &mut [Item], photo_width: f64) {
         let (Some(first), last) = (whole.next().copied(), whole.next_back().copied()) else {
             continue;
         };
-        for item in row.iter_mut().filter(|item| item.is_part) {
-            let (side, whole) = if 2.0 * item.centre[0] < photo_width {
-                (-1.0, first)
-            } else {
-                (1.0, last.unwrap_or(first))
-            };
+        for item in row.iter_mut().filter(|item| item.lost_side[0] != 0.0) {
+            let side = item.lost_side[0];
+            let whole = last.filter(|_| side > 0.0).unwrap_or(first);
             let lost = (whole.size[0] - item.size[0]).max(0.0);
             item.centre[0] += side * lost / 2.0;
             item.size[0] += lost;
@@ -358,6 +482,20 @@ fn facing(items: &[Item]) -> f64 {
     let mut widths: Vec<f64> = facings.map(|item| item.size[0]).collect();
     widths.sort_by(f64::total_cmp);
     widths.get(widths.len() / 2).copied().unwrap_or(100.0)
+}
+
+/// The median slope between items of about one height that stand side by side. Stacks and wrong rows do not mislead it.
+fn median_slope(items: &[Item], nearest: &[Vec<usize>]) -> Option<f64> {
+    let to_next = |(item, others): (&Item, &Vec<usize>)| {
+        others.iter().map(|other| &items[*other]).find_map(|other| {
+            let [x, y] = [0, 1].map(|axis| other.foot()[axis] - item.foot()[axis]);
+            let is_beside = 2.0 * y.abs() < x && (0.8..1.25).contains(&(item.size[1] / other.size[1]));
+            (is_beside && item.lost_side[1] <= 0.0).then(|| y / x)
+        })
+    };
+    let mut slopes = Vec::from_iter(items.iter().zip(nearest).filter_map(to_next));
+    slopes.sort_by(f64::total_cmp);
+    slopes.get(slopes.len() / 2).copied()
 }
 
 /// The slope of the rows: a least-squares fit to the offsets between neighbouring items in all rows.

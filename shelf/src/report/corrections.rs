@@ -7,7 +7,7 @@ use crate::read::Index;
 use crate::shelf::{Facing, ItemRef, Shelf};
 use crate::visit::Photo;
 
-use super::edits;
+use crate::edits;
 
 /// From this likeness on, a look alone gives a pack a name. To take one away, [`Look::SAME`] is enough.
 const NAMES_FROM: f32 = 0.75;

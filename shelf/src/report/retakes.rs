@@ -118,6 +118,7 @@ pub fn drop_inferred(
 struct Series<'a> {
     photos: &'a [&'a Photo],
     shelves: &'a [Option<Shelf>],
+    /// Sorted by their photos.
     overlaps: &'a [Overlap],
     visit: &'a Visit,
     order: Vec<usize>,
@@ -156,8 +157,11 @@ impl<'a> Series<'a> {
     /// How many facings two photos both show; `None` unless they surely overlap.
     fn shared(&self, one: usize, other: usize) -> Option<u32> {
         let pair = [one.min(other) as u32, one.max(other) as u32];
-        let overlap = self.overlaps.iter().find(|it| it.merged && it.photos == pair);
-        overlap.map(|overlap| overlap.duplicates)
+        let at = self
+            .overlaps
+            .binary_search_by_key(&pair, |overlap| overlap.photos)
+            .ok()?;
+        self.overlaps[at].merged.then_some(self.overlaps[at].duplicates)
     }
 
     fn joins(&self, one: usize, other: usize) -> bool {

@@ -141,7 +141,25 @@ impl Store {
     /// Takes a photo centred near `middle`. The recogniser misses 8 % of all things, misnames 4 % of the packs, leaves
     /// 5 % of the packs unnamed, and cannot read 20 % of the prices.
     pub fn photo(&mut self, middle: [f64; 2]) -> Photo {
-        let camera = Camera::new(&mut self.rng, middle);
+        self.photo_from(
+            middle,
+            Stance {
+                distance: 1.0,
+                turn: 0.0,
+            },
+        )
+    }
+
+    /// The product of an entry of [`Photo::truth`].
+    pub fn product(&self, thing: usize) -> Option<u32> {
+        match self.things[thing].what {
+            ThingKind::Pack(product) => Some(product),
+            ThingKind::Gap | ThingKind::Tag(_) => None,
+        }
+    }
+
+    pub fn photo_from(&mut self, middle: [f64; 2], stance: Stance) -> Photo {
+        let camera = Camera::new(&mut self.rng, middle, stance);
         let mut shelf = Shelf {
             width: PHOTO[0] as u32,
             height: PHOTO[1] as u32,
@@ -209,7 +227,16 @@ fn number_rows(shelf: &mut Shelf) {
     shelf.rows = rows.iter().map(|row| **row + 1).max().unwrap_or(0);
 }
 
-/// A camera that looks almost straight at the shelf.
+/// Where the rep stands.
+#[derive(Clone, Copy)]
+pub struct Stance {
+    /// As a multiple of the usual distance.
+    pub distance: f64,
+    /// How far she looks to the right, in radians.
+    pub turn: f64,
+}
+
+/// A camera that is held a little askew.
 struct Camera {
     at: [f64; 3],
     /// The directions to the right, down and ahead.
@@ -217,15 +244,15 @@ struct Camera {
 }
 
 impl Camera {
-    fn new(rng: &mut SmallRng, [x, y]: [f64; 2]) -> Camera {
+    fn new(rng: &mut SmallRng, [x, y]: [f64; 2], Stance { distance, turn }: Stance) -> Camera {
         let mut about_zero = |max: f64| rng.random_range(-max..max);
         let at = [
-            x + about_zero(2.0),
+            x + about_zero(2.0) - DISTANCE * distance * turn.tan(),
             y + about_zero(4.0),
-            -DISTANCE * (1.0 + about_zero(0.08)),
+            -DISTANCE * distance * (1.0 + about_zero(0.08)),
         ];
         // In radians: 0.07 is 4 degrees.
-        let (yaw_sin, yaw_cos) = about_zero(0.07).sin_cos();
+        let (yaw_sin, yaw_cos) = (turn + about_zero(0.07)).sin_cos();
         let (pitch_sin, pitch_cos) = about_zero(0.07).sin_cos();
         let (roll_sin, roll_cos) = about_zero(0.035).sin_cos();
         let (right, down) = (

@@ -1,5 +1,7 @@
 //! Changes, adds and removes packs after photos were merged, and keeps the marks of duplicates right.
 
+use std::collections::BTreeSet;
+
 use crate::correction::Place;
 use crate::geometry::{Area, pixel};
 use crate::shelf::{Facing, Gap, ItemRef, Shelf};
@@ -52,18 +54,6 @@ fn counted<T: Item>(shelves: &mut [Option<Shelf>], at: ItemRef) -> ItemRef {
         .unwrap_or(at)
 }
 
-/// Moves the marks that point to `from`, or behind it on its photo.
-fn shift<T: Item>(shelves: &mut [Option<Shelf>], from: ItemRef, by: i32) {
-    each(shelves, |item: &mut T, _, _| {
-        if let Some(to) = item.original()
-            && to.photo == from.photo
-            && to.index >= from.index
-        {
-            to.index = to.index.saturating_add_signed(by);
-        }
-    });
-}
-
 /// The facing of this photo that has the place's box.
 pub fn find(shelves: &[Option<Shelf>], photo: u32, place: Place) -> Option<ItemRef> {
     let facings = &shelves[photo as usize].as_ref()?.facings;
@@ -83,16 +73,20 @@ pub fn change(shelves: &mut [Option<Shelf>], at: ItemRef, change: impl Fn(&mut F
 
 /// Removes items from all photos that show them.
 pub fn remove<T: Item>(shelves: &mut [Option<Shelf>], items: &[ItemRef]) {
-    let items = Vec::from_iter(items.iter().map(|at| counted::<T>(shelves, *at)));
-    let mut views: Vec<ItemRef> = Vec::new();
+    let items = BTreeSet::from_iter(items.iter().map(|at| counted::<T>(shelves, *at)));
+    // For each photo, the indexes that go, in ascending order.
+    let mut gone = vec![Vec::new(); shelves.len()];
     each(shelves, |_: &mut T, at, counted| {
-        views.extend(items.contains(&counted).then_some(at))
+        gone[at.photo as usize].extend(items.contains(&counted).then_some(at.index))
     });
-    for at in views.into_iter().rev() {
-        if let Some(shelf) = &mut shelves[at.photo as usize] {
-            T::list(shelf).remove(at.index as usize);
+    for (shelf, indexes) in shelves.iter_mut().zip(&gone) {
+        let Some(shelf) = shelf else { continue };
+        for index in indexes.iter().rev() {
+            T::list(shelf).remove(*index as usize);
         }
-        shift::<T>(shelves, at, -1);
+        for to in T::list(shelf).iter_mut().flat_map(T::original) {
+            to.index -= gone[to.photo as usize].partition_point(|index| *index < to.index) as u32;
+        }
     }
 }
 
@@ -120,7 +114,11 @@ pub fn add(shelves: &mut [Option<Shelf>], photo: u32, place: Place) -> Option<It
         index: index as u32,
     };
     remove::<Gap>(shelves, &filled);
-    shift::<Facing>(shelves, at, 1);
+    each(shelves, |facing: &mut Facing, _, _| {
+        if let Some(to) = &mut facing.duplicate_of {
+            to.index += u32::from(to.photo == photo && to.index >= at.index);
+        }
+    });
     let shelf = shelves[photo as usize].as_mut()?;
     shelf.rows = shelf.rows.max(row + 1);
     shelf.facings.insert(
