@@ -216,7 +216,7 @@ fn a_later_photo_that_joins_the_neighbours_of_a_bad_one_replaces_it() {
         not_checked(&visited.report()),
         [("nut", WhyNotChecked::RetakeNeeded)]
     );
-    visited.overlaps.push(overlap([0, 3]));
+    visited.overlaps.insert(0, overlap([0, 3]));
     let report = visited.report();
     assert_eq!(
         (texts(&report), report.retakes.len()),
