@@ -205,6 +205,9 @@ fn a_soak_looks_at_memory_files_disks_and_digests() {
 }
 
 /// It needs processors that nothing else uses: at ten times the speed, each real delay is paid for ten times.
+///
+/// It plays three hours. A purchase in a wave's last second is twice as large as one just after it, and that alone moves
+/// the cost of a single hour by 4 %.
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn the_simulator_predicts_what_a_cluster_pays() {
@@ -213,17 +216,17 @@ fn the_simulator_predicts_what_a_cluster_pays() {
         let mut rebound = command("rebound", dir.path());
         rebound
             .args(words.split(' '))
-            .args("--market generated:auction --hours 1 -o json".split(' '));
-        let done = run(&mut rebound, Deadline::seconds(900));
+            .args("--market generated:auction --hours 3 -o json".split(' '));
+        let done = run(&mut rebound, Deadline::seconds(1_800));
         assert_eq!(done.code, Some(0), "{done:?}");
         serde_json::from_str(&done.stdout).expect("JSON was asked for")
     };
-    let simulated = json("sim compare --seeds 1 --policies default")[0]["policies"][0].take();
+    let simulated = json("sim compare --seeds 1 --policies default --known-speeds")[0]["policies"][0].take();
     let real = json("dev --speedup 10");
     let [paid, predicted] = [&real, &simulated].map(|one| one["cost_usd"].as_f64().expect("dollars"));
     let figures = format!(
-        "{paid} USD and {} machines; simulated: {predicted} and {}; {}",
-        real["machines"], simulated["machines"], real["error"]
+        "{paid} USD and {} machines; simulated: {predicted} and {}; by the run itself: {}; {}",
+        real["machines"], simulated["machines"], real["simulated_usd"], real["error"]
     );
     println!("{figures}");
     for predicted in [
