@@ -178,9 +178,9 @@ openapi: quick ## Writes docs/openapi.json anew from the routes, and from it the
 	@$(ENV) $(PYTEST) -q tests/web/test_client.py -k types --write-openapi
 
 .PHONY: test-long
-test-long: test-build ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 25 minutes
-	@echo "test-long: markets on real processes, servers that stand still, clocks that jump, overload. About 25 minutes."
-	@$(ENV) $(LONG) -E 'test(/^long::/)'
+test-long: test-build ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 30 minutes
+	@echo "test-long: markets on real processes, servers that stand still, clocks that jump, overload. About 30 minutes."
+	@$(ENV) $(LONG) -E 'test(/^(long|same_shelf)::/)'
 	@$(ENV) REBOUND_API_EXAMPLES=20 $(PYTEST) tests/web/test_schema.py
 
 .PHONY: package

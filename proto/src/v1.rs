@@ -10701,9 +10701,15 @@ pub struct VisitFindings {
     /// Questions and requests for another photo that have no answer.
     #[prost(uint32, tag = "5")]
     pub unanswered: u32,
-    /// The perfect-store score if no open product is on the shelf, 0 to 1.
+    /// The perfect-store score if all that is open is bad news, 0 to 1.
     #[prost(double, optional, tag = "6")]
     pub score_at_least: ::core::option::Option<f64>,
+    /// How many of the found products rest only on the rep's word.
+    #[prost(uint32, tag = "7")]
+    pub on_word: u32,
+    /// True if the photos show only a part of a shelf that an earlier visit saw.
+    #[prost(bool, tag = "8")]
+    pub part_of_shelf: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportRequest {
@@ -11226,7 +11232,7 @@ pub struct CorrectRequest {
     /// The visit's id.
     #[prost(string, tag = "2")]
     pub visit: ::prost::alloc::string::String,
-    /// One of: product, not-in-catalogue, not-a-pack, not-here.
+    /// One of: product, not-in-catalogue, not-a-pack, not-here, other-category.
     #[prost(string, tag = "3")]
     pub label: ::prost::alloc::string::String,
     /// Only with product and not-here.
@@ -16177,7 +16183,7 @@ pub mod copies_server {
 pub struct InsightViewRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// distribution, availability, share, prices, execution, gaps, repeated or accuracy.
+    /// distribution, availability, share, prices, execution, displays, gaps, repeated or accuracy.
     #[prost(string, tag = "2")]
     pub view: ::prost::alloc::string::String,
     /// A JSON object with the parameters that docs/shelves/INSIGHT.md lists; empty: none.

@@ -2,7 +2,7 @@
 //!
 //! Lists refer to products by [`Product::sku`] and to stores by [`Store::store`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -43,6 +43,9 @@ pub struct Catalogue {
     pub planograms: Vec<Planogram>,
     pub targets: Vec<Target>,
     pub displays: Vec<DisplayRule>,
+    /// The pictures of each promotional material, by its [key](DisplayRule::picture_key).
+    #[serde(skip)]
+    pub material_pictures: BTreeMap<String, Vec<String>>,
     /// Pairs of [`Product::pictures`] that look alike, for [`Catalogue::families`].
     #[serde(skip)]
     pub alike: BTreeSet<[String; 2]>,
@@ -235,7 +238,7 @@ pub struct Target {
 }
 
 /// How many displays, posters and the like each store of a scope has agreed to put up.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DisplayRule {
     /// The stores that the rule applies to. If several rules apply, [`Store::scopes`] says which wins.
     pub scope: Scope,
@@ -244,6 +247,37 @@ pub struct DisplayRule {
     /// Number of agreed displays. 0 means none, even if a rule with a wider scope asks for some.
     pub displays: u32,
     pub period: Period,
+    /// The name of a certain poster, strip or stand; empty: any display of the brand will do. [`crate::pack`] stores
+    /// such rules apart, so that earlier versions can read the others.
+    #[serde(skip)]
+    pub material: String,
+    /// What the material is, in the customer's word and in lower case, such as `poster`.
+    #[serde(skip)]
+    pub kind: String,
+}
+
+impl DisplayRule {
+    /// How the [key](DisplayRule::picture_key) of a material begins. Recognisers know its pictures by this.
+    pub const MATERIAL: &str = "pos-material:";
+
+    /// What it is about: a material, or else a brand. The other of the two is empty.
+    pub fn subject(&self) -> (&str, &str) {
+        (
+            &self.material,
+            if self.material.is_empty() { &self.brand } else { "" },
+        )
+    }
+
+    /// What the material's pictures have in the place of an SKU.
+    pub fn picture_key(&self) -> String {
+        format!("{}{}", DisplayRule::MATERIAL, self.material)
+    }
+
+    /// True if the material is of a kind that holds no packs.
+    pub(crate) fn is_flat(&self) -> bool {
+        let flat = "poster strip banner wobbler sign talker plakat streifen schild affiche cartel";
+        flat.split(' ').any(|word| self.kind.ends_with(word))
+    }
 }
 
 /// How many entries each list of a catalogue has. These numbers are stored in the note of each catalogue revision, so
@@ -285,9 +319,25 @@ impl Catalogue {
         at.ok().map(|at| &self.products[at])
     }
 
-    /// How many pictures all products have together.
+    /// The pictures of each product by its SKU, and of each material by its key.
+    pub fn pictures(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
+        self.products
+            .iter()
+            .map(|product| (&product.sku, &product.pictures))
+            .chain(&self.material_pictures)
+    }
+
+    /// Like [`Catalogue::pictures`], to change them.
+    pub fn pictures_mut(&mut self) -> impl Iterator<Item = (&String, &mut Vec<String>)> {
+        self.products
+            .iter_mut()
+            .map(|product| (&product.sku, &mut product.pictures))
+            .chain(&mut self.material_pictures)
+    }
+
+    /// How many pictures it has.
     pub fn picture_count(&self) -> usize {
-        self.products.iter().map(|product| product.pictures.len()).sum()
+        self.pictures().map(|(_, pictures)| pictures.len()).sum()
     }
 
     /// The store with this number.

@@ -168,11 +168,11 @@ pub fn between(old: &Catalogue, new: &Catalogue) -> Vec<Change> {
             )
         }),
         compare(Kind::Displays, &old.displays, &new.displays, |rule| {
-            let name = match rule.brand.as_str() {
-                "" => "displays",
-                brand => brand,
+            let name = match rule.subject() {
+                ("", "") => "displays",
+                ("", name) | (name, _) => name,
             };
-            ((&rule.scope, &rule.brand), rule_name(name, &rule.scope))
+            ((&rule.scope, rule.subject()), rule_name(name, &rule.scope))
         }),
     ];
     changes.into_iter().flatten().collect()

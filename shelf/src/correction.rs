@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::geometry::Area;
 use crate::look::Look;
-use crate::visit::{Answer, Confirmed, Verdict};
+use crate::visit::{Answer, Confirmed, Photo, Verdict};
 
 /// Two boxes show the same pack if each covers this fraction of the other.
 const SAME_BOX: f64 = 0.6;
@@ -56,6 +56,8 @@ pub enum Label {
     NotAPack,
     /// The product is not here, so the packs that had its name are something else.
     NotHere,
+    /// The packs are goods of another category, which count in no figure.
+    OtherCategory,
 }
 
 /// A box on a photo. It has no index, so a report that is computed again cannot change its meaning.
@@ -85,7 +87,13 @@ pub struct Sample {
 impl Label {
     /// The name that JSON has.
     pub fn name(self) -> &'static str {
-        ["product", "not-in-catalogue", "not-a-pack", "not-here"][self as usize]
+        [
+            "product",
+            "not-in-catalogue",
+            "not-a-pack",
+            "not-here",
+            "other-category",
+        ][self as usize]
     }
 
     pub fn named(name: &str) -> Option<Label> {
@@ -94,8 +102,14 @@ impl Label {
             Label::NotInCatalogue,
             Label::NotAPack,
             Label::NotHere,
+            Label::OtherCategory,
         ];
         all.into_iter().find(|label| label.name() == name)
+    }
+
+    /// True if its packs leave the report.
+    pub fn removes(self) -> bool {
+        matches!(self, Label::NotAPack | Label::OtherCategory)
     }
 
     pub fn has_product(self) -> bool {
@@ -104,6 +118,14 @@ impl Label {
 }
 
 impl Place {
+    /// The index of its photo; `None` if the visit no longer has that.
+    pub(crate) fn photo(self, photos: &[&Photo]) -> Option<u32> {
+        let at = photos
+            .iter()
+            .position(|photo| (photo.job, photo.task) == (self.job, self.task))?;
+        Some(at as u32)
+    }
+
     /// The item on this photo whose box shows the same pack, or the best of several. A box that was estimated from
     /// words may move a little with another catalogue.
     pub fn find<T>(self, items: impl Iterator<Item = (T, Area)>) -> Option<T> {

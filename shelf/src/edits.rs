@@ -36,7 +36,7 @@ impl Item for Gap {
 }
 
 /// Calls `visit` with each item, where it is, and where it counts.
-fn each<T: Item>(shelves: &mut [Option<Shelf>], mut visit: impl FnMut(&mut T, ItemRef, ItemRef)) {
+pub fn each<T: Item>(shelves: &mut [Option<Shelf>], mut visit: impl FnMut(&mut T, ItemRef, ItemRef)) {
     for (photo, shelf) in (0..).zip(shelves) {
         let Some(shelf) = shelf else { continue };
         for (index, item) in (0..).zip(T::list(shelf)) {
@@ -90,6 +90,16 @@ pub fn remove<T: Item>(shelves: &mut [Option<Shelf>], items: &[ItemRef]) {
     }
 }
 
+/// Removes packs from all photos that show them, and notes their boxes in [`Shelf::left_out`].
+pub fn leave_out(shelves: &mut [Option<Shelf>], packs: &[ItemRef]) {
+    for at in BTreeSet::from_iter(packs.iter().map(|at| counted::<Facing>(shelves, *at))) {
+        if let Some(shelf) = &mut shelves[at.photo as usize] {
+            shelf.left_out.push(shelf.facings[at.index as usize].area);
+        }
+    }
+    remove::<Facing>(shelves, packs);
+}
+
 /// Adds a pack without a name to the row of its nearest neighbour. `None`: the photo was not read.
 pub fn add(shelves: &mut [Option<Shelf>], photo: u32, place: Place) -> Option<ItemRef> {
     let (area, duplicate_of) = (place.area, on_other_photo(shelves, photo, place));
@@ -97,7 +107,7 @@ pub fn add(shelves: &mut [Option<Shelf>], photo: u32, place: Place) -> Option<It
     let nearest = shelf.places().min_by_key(|(other, _)| {
         (
             area.shared(*other)[1] < f64::from(area.height()) / 2.0,
-            distance(area, *other),
+            area.distance(*other),
         )
     });
     let row = nearest.map_or(0, |(_, row)| row);
@@ -146,7 +156,7 @@ fn on_other_photo(shelves: &mut [Option<Shelf>], photo: u32, place: Place) -> Op
     let here = |pack: ItemRef| own.iter().find(|one| one.1 == pack).map(|one| one.2);
     all.chunk_by(|a, b| a.0 == b.0).find_map(|other| {
         let shared = other.iter().filter_map(|one| Some((here(one.1)?, one.2)));
-        let (from, to) = shared.min_by_key(|(from, _)| distance(*from, place.area))?;
+        let (from, to) = shared.min_by_key(|(from, _)| from.distance(place.area))?;
         let scale = f64::from(to.height()) / f64::from(from.height().max(1));
         let map = |side: i32, from: i32, to: i32| {
             pixel(f64::from(to) + scale * (f64::from(side) - f64::from(from)))
@@ -166,12 +176,4 @@ fn on_other_photo(shelves: &mut [Option<Shelf>], photo: u32, place: Place) -> Op
                 .map(|one| (one.1, one.2)),
         )
     })
-}
-
-/// How far the feet of two boxes are apart, in pixels.
-fn distance(a: Area, b: Area) -> u32 {
-    a.centre()
-        .0
-        .abs_diff(b.centre().0)
-        .saturating_add(a.bottom.abs_diff(b.bottom))
 }

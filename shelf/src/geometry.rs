@@ -88,6 +88,14 @@ impl Area {
         width * height / (f64::from(self.width()) * f64::from(self.height())).max(1.0)
     }
 
+    /// How far the middles of the two lower sides are apart, across plus down.
+    pub fn distance(self, other: Area) -> u32 {
+        self.centre()
+            .0
+            .abs_diff(other.centre().0)
+            .saturating_add(self.bottom.abs_diff(other.bottom))
+    }
+
     /// The smallest rectangle that contains both.
     #[must_use]
     pub fn union(self, other: Area) -> Area {

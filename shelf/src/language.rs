@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::price::Price;
 use crate::report::{
-    Cause, MustStockCounts, NotChecked, Problem, Report, ShareKind, Task, WhyNoDisplays, WhyNoPrice,
+    Cause, MustStockCounts, NotChecked, Problem, Report, ShareKind, Subject, Task, WhyNoDisplays, WhyNoPrice,
     WhyNotChecked,
 };
 use crate::shelf::Fault;
@@ -62,6 +62,7 @@ pub struct Texts {
     pub retake: fn(usize, &str) -> String,
     /// Asks for a product by its name. The flag says that its family was seen.
     pub question: fn(&str, bool) -> String,
+    pub request: fn(&Subject) -> String,
     pub warning: fn(&Problem) -> String,
     pub fault: fn(Fault) -> &'static str,
     pub why_not_checked: fn(WhyNotChecked) -> &'static str,
@@ -76,6 +77,7 @@ pub struct Texts {
     pub actions: &'static str,
     pub questions: &'static str,
     pub retakes: &'static str,
+    pub requests: &'static str,
     pub figures: &'static str,
     pub shares: &'static str,
     pub prices: &'static str,
@@ -100,6 +102,10 @@ pub struct Texts {
     pub in_doubt: &'static str,
     /// The words of "3 found, 2 missing, 15 open, of 20".
     pub stock_words: [&'static str; 4],
+    /// Follows the number of things that no photo shows.
+    pub on_word: &'static str,
+    /// Follows the score without these.
+    pub on_photos: &'static str,
     /// Stands before a figure that open products may still raise.
     pub at_least: &'static str,
     pub offer: &'static str,
@@ -153,7 +159,8 @@ impl Texts {
     pub fn stock(&self, counts: MustStockCounts) -> String {
         let [found, missing, open, of] = self.stock_words;
         let parts = [
-            (counts.present, found),
+            (counts.present.saturating_sub(counts.on_word), found),
+            (counts.on_word, self.on_word),
             (counts.missing, missing),
             (counts.open(), open),
         ];
@@ -170,7 +177,7 @@ impl Texts {
             .sections
             .photographed
             .iter()
-            .any(|one| one.scene == SceneKind::Other);
+            .any(|one| one.scene == SceneKind::Other && one.part.is_none());
         let moved = report.checked_as.as_deref().map(self.checked_as);
         moved
             .into_iter()

@@ -22,6 +22,7 @@ pub mod merge;
 mod naming;
 pub mod pack;
 pub mod page;
+mod perspective;
 pub mod price;
 pub mod read;
 pub mod report;

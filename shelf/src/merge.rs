@@ -2,6 +2,7 @@
 //! [`fixtures`] gives the order of the facings on whole fixtures.
 
 mod align;
+mod atlas;
 mod compare;
 mod displays;
 mod fixture;
@@ -11,12 +12,14 @@ mod resemblance;
 mod rough;
 #[cfg(test)]
 mod tests;
+mod twins;
 mod view;
 mod votes;
 
 pub use fixture::{Fixture, fixtures};
 
 use align::Alignment;
+use atlas::Atlas;
 use displays::Maps;
 use groups::{Groups, Member};
 use resemblance::Resemblance;
@@ -25,14 +28,15 @@ use view::{Kind, View};
 use crate::report::Overlap;
 use crate::shelf::{ItemRef, Shelf};
 
-/// The least [certainty](Alignment::certainty) with which photos are merged.
-const CERTAIN: f64 = 6.0;
 /// Minimum evidence (see `compare.rs`) at which two photos seem to overlap.
 const LIKELY: f64 = 1.0;
 /// The least and the most seeds that are grown for a pair of photos (see `rough.rs`). Within these bounds, all pairs
 /// share [`TRIES_IN_ALL`], which keeps a report of hundreds of photos fast.
-const TRIES: (usize, usize) = (2, 5);
+const TRIES: (usize, usize) = (2, 10);
 const TRIES_IN_ALL: usize = 4_000;
+
+/// Two photos, and a way in which they may overlap.
+type Link = ([usize; 2], Alignment);
 
 /// Finds photos that overlap, and marks the facings, tags, gaps and displays that they show twice: each duplicate's
 /// `duplicate_of` points to the copy that is counted. It also marks the packs that other photos outvote. Nothing is
@@ -48,28 +52,31 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
     // The result must not depend on the order of the photos, so compare them sorted by content.
     read.sort();
     let (read, photos): (Vec<&Shelf>, Vec<u32>) = read.into_iter().unzip();
-    let views = View::all(&read);
+    let mut views = View::all(&read);
+    views
+        .iter_mut()
+        .zip(&read)
+        .for_each(|(view, shelf)| view.add_looks(shelf));
     let mut groups = Groups::default();
     let mut overlaps = Vec::new();
     let mut maps = Maps::new();
-    // For each photo, an id of the shelving unit that it shows. Photos that were merged, directly or through other
-    // photos, share an id.
-    let mut fixtures: Vec<usize> = (0..views.len()).collect();
-    for ([first, second], found) in alignments(&views) {
-        let is_certain = found.certainty() >= CERTAIN;
+    let mut atlas = Atlas::new(views.len());
+    for ([first, second], found) in links(&views) {
+        if maps.contains_key(&[first, second]) {
+            continue;
+        }
+        let is_certain = found.is_certain() && !atlas.contradicts([first, second], &found, &views);
         let members = |&[ours, theirs]: &[usize; 2]| [[first, ours], [second, theirs]];
         let same: Vec<[Member; 2]> = found.pairs.iter().map(members).collect();
         let is_facing = |[[photo, item], _]: &&[Member; 2]| views[*photo].items[*item].kind == Kind::Facing;
         let (one, other) = (photos[first], photos[second]);
         let merged = is_certain && groups.join(&same);
-        if fixtures[first] == fixtures[second] && (!merged || same.is_empty()) {
+        if atlas.connects([first, second]) && (!merged || same.is_empty()) {
             // Earlier merges already connect these two photos, and this overlap contradicts them or adds nothing.
             continue;
         }
         if merged {
-            let (kept, joined) = (fixtures[first], fixtures[second]);
-            let joined = fixtures.iter_mut().filter(|fixture| **fixture == joined);
-            joined.for_each(|fixture| *fixture = kept);
+            atlas.join([first, second], &found.map);
         }
         maps.insert([first, second], merged.then_some(found.map));
         overlaps.push(Overlap {
@@ -87,7 +94,7 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
             shelf.facings[views[photo].items[item].index].is_outvoted = true;
         }
     }
-    displays::mark(shelves, &photos, &views, &maps, &fixtures);
+    displays::mark(shelves, &photos, &views, &maps, &atlas.fixtures);
     overlaps
 }
 
@@ -108,27 +115,43 @@ fn clear(shelf: &mut Shelf) {
     }
 }
 
-/// The pairs of photos that seem to overlap, the most certain first.
-fn alignments(views: &[View]) -> Vec<([usize; 2], Alignment)> {
+/// The pairs of photos that seem to overlap, the most trusted first. Twin bays match on more packs than two neighbours
+/// do, but seldom without a clash.
+fn links(views: &[View]) -> Vec<Link> {
     let pairs = neighbours::likely_pairs(views).into_iter();
     let tries = (TRIES_IN_ALL / pairs.len().max(1)).clamp(TRIES.0, TRIES.1);
-    let found = pairs.filter_map(|pair| Some((pair, align(&views[pair[0]], &views[pair[1]], tries)?)));
+    let found = pairs.flat_map(|pair| {
+        align(&views[pair[0]], &views[pair[1]], tries)
+            .into_iter()
+            .map(move |found| (pair, found))
+    });
     let mut found: Vec<_> = found.collect();
-    found.sort_by(|(_, a), (_, b)| b.certainty().total_cmp(&a.certainty()));
+    let trust = |found: &Alignment| (found.is_certain(), found.clashes == 0);
+    found.sort_by(|(_, a), (_, b)| {
+        trust(b)
+            .cmp(&trust(a))
+            .then(b.certainty().total_cmp(&a.certainty()))
+    });
+    twins::unfold(&mut found, views);
     found
 }
 
 /// Lays two photos over each other. A detector's boxes may show a real shelf, where only a rough match is possible.
-fn align(first: &View, second: &View, tries: usize) -> Option<Alignment> {
-    let resemblance = Resemblance::new(first, second);
-    let rough = (first.is_boxed && second.is_boxed).then(|| rough::align(first, second, &resemblance, tries));
-    let exact = (!resemblance.has_looks()).then(|| align::align(first, second));
-    let found = rough
-        .flatten()
-        .into_iter()
-        .chain(exact.flatten())
-        .filter(|found| found.evidence >= LIKELY);
-    found.max_by(|a, b| a.certainty().total_cmp(&b.certainty()))
+fn align(first: &View, second: &View, tries: usize) -> Vec<Alignment> {
+    let (resemblance, mut found) = (Resemblance::new(first, second), Vec::new());
+    if first.is_boxed && second.is_boxed {
+        found = rough::align(first, second, &resemblance, tries);
+    }
+    found.retain(|found| found.evidence >= LIKELY);
+    if resemblance.has_looks() {
+        return found;
+    }
+    found.extend(align::align(first, second).filter(|found| found.evidence >= LIKELY));
+    Vec::from_iter(
+        found
+            .into_iter()
+            .max_by(|a, b| a.certainty().total_cmp(&b.certainty())),
+    )
 }
 
 /// `group` holds the appearances of one item on several photos. Keeps the one with the best quality, and marks the

@@ -11,6 +11,7 @@ mod belief;
 mod context;
 mod lookalikes;
 mod size;
+mod strangers;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use std::collections::BTreeMap;
 use belief::Belief;
 use context::{Context, Plan};
 use lookalikes::Lookalikes;
+use strangers::Strangers;
 use weights::*;
 use words::Words;
 
@@ -69,6 +71,7 @@ pub struct Naming<'a> {
     index: &'a Index,
     visit: &'a Visit,
     lookalikes: Lookalikes<'a>,
+    strangers: Strangers,
     photos: Vec<Photo<'a>>,
     /// `None` if there is nothing to name.
     store: Option<(Rules<'a>, Plan<'a>)>,
@@ -125,7 +128,12 @@ impl<'a> Naming<'a> {
                 .map(|tag| Words::new(&tag.words, index))
                 .collect(),
         };
-        let photos: Vec<Photo<'a>> = clues.iter().map(photo).collect();
+        let mut photos: Vec<Photo<'a>> = clues.iter().map(photo).collect();
+        let compared = photos.iter().filter(|photo| photo.clues.has_gallery);
+        let strangers = Strangers::new(catalogue, compared.flat_map(|photo| &photo.pictures));
+        for picture in photos.iter_mut().flat_map(|photo| &mut photo.pictures) {
+            strangers.discount(picture);
+        }
         let pictured = photos
             .iter()
             .flat_map(|photo| &photo.pictures)
@@ -148,6 +156,7 @@ impl<'a> Naming<'a> {
             index,
             visit,
             lookalikes: Lookalikes::new(index, visit),
+            strangers,
             photos,
             store,
         }
@@ -170,7 +179,9 @@ impl<'a> Naming<'a> {
                 let read = views[pack]
                     .iter()
                     .find_map(|&(photo, pack, _)| self.photos[photo].words[pack].brand);
-                let both = verdict::likeliest_brand(belief).into_iter().chain(read);
+                let both = verdict::likeliest_brand(belief, self.strangers.likelihood)
+                    .into_iter()
+                    .chain(read);
                 both.max_by_key(|(_, percent)| *percent)
             };
             let write =
@@ -209,7 +220,9 @@ impl<'a> Naming<'a> {
                 write(shelf, &beliefs, verdict::NAMED, &|product| {
                     self.lookalikes.ceiling(product)
                 });
-                context::extend_brands(&mut shelf.facings, self.index);
+                if self.strangers.likelihood < 0.5 {
+                    context::extend_brands(&mut shelf.facings, self.index);
+                }
             }
         }
     }

@@ -8,7 +8,8 @@
 //! 3. the products' pictures: one list of digests for each product, in the order of the products;
 //! 4. the stores' regions and groups, the rules that name one, and the products' other numbers;
 //! 5. the products' stated families, and the pairs of pictures that look alike;
-//! 6. the stores' reps, addresses and cities.
+//! 6. the stores' reps, addresses and cities;
+//! 7. the rules for promotional material, and its pictures.
 //!
 //! Frames at the end are left out if they say nothing.
 //!
@@ -65,11 +66,16 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
         planograms,
         targets,
         displays,
+        material_pictures,
         alike,
     } = catalogue;
+    let materials = displays.iter().filter(|rule| !rule.material.is_empty());
+    let materials = Vec::from_iter(materials.map(|rule| (rule, &rule.material, &rule.kind)));
     let (must_stock, group_must_stock) = split(must_stock, |rule| &rule.scope);
     let (prices, group_prices) = split(prices, |rule| &rule.scope);
-    let (displays, group_displays) = split(displays, |rule| &rule.scope);
+    let (displays, group_displays) = split(displays.iter().filter(|rule| rule.material.is_empty()), |rule| {
+        &rule.scope
+    });
     let groups = stores
         .iter()
         .map(|store| [&store.sales_region, &store.store_group]);
@@ -81,7 +87,7 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
             .iter()
             .map(|store| [&store.rep, &store.address, &store.city]),
     );
-    let has_sixth = sixth.iter().flatten().any(|text| !text.is_empty());
+    let has_sixth = !materials.is_empty() || sixth.iter().flatten().any(|text| !text.is_empty());
     let has_fifth = has_sixth || !alike.is_empty() || families.iter().any(|family| !family.is_empty());
     let has_fourth = has_fifth
         || groups.iter().flatten().any(|name| !name.is_empty())
@@ -110,13 +116,16 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
     if has_sixth {
         packed = add_frame(packed, &sixth);
     }
+    if !materials.is_empty() {
+        packed = add_frame(packed, &(materials, material_pictures));
+    }
     packed
 }
 
 /// The rules that all versions can read, and those for a group or region. The latter come last in a sorted list.
-fn split<R>(rules: &[R], scope: fn(&R) -> &Scope) -> (Vec<&R>, Vec<&R>) {
+fn split<'a, R>(rules: impl IntoIterator<Item = &'a R>, scope: fn(&R) -> &Scope) -> (Vec<&'a R>, Vec<&'a R>) {
     rules
-        .iter()
+        .into_iter()
         .partition(|rule| !matches!(scope(rule), Scope::Group(_) | Scope::Region(_)))
 }
 
@@ -180,6 +189,18 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
             [store.rep, store.address, store.city] = texts;
         }
     }
+    if !rest.is_empty() {
+        let materials: Vec<(DisplayRule, String, String)>;
+        (materials, catalogue.material_pictures) = take_frame(&mut rest)?;
+        let rules = materials.into_iter().map(|(rule, material, kind)| DisplayRule {
+            material,
+            kind,
+            ..rule
+        });
+        catalogue.displays.extend(rules);
+        catalogue.displays.sort_unstable();
+    }
+    check_pictures(&catalogue)?;
     if !is_valid(&catalogue) {
         return Err(Unpackable::Damaged("its lists are too long or not sorted".into()));
     }
@@ -220,19 +241,32 @@ fn add_fourth(catalogue: &mut Catalogue, frame: FourthFrame) -> Result<(), Unpac
 
 /// Gives each product its list of pictures.
 fn add_pictures(catalogue: &mut Catalogue, pictures: Vec<Vec<String>>) -> Result<(), Unpackable> {
-    let is_digest = |text: &String| {
-        text.len() == 64
-            && text
-                .bytes()
-                .all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
-    };
-    if pictures.len() != catalogue.products.len() || !pictures.iter().flatten().all(is_digest) {
+    if pictures.len() != catalogue.products.len() {
         return Err(Unpackable::Damaged(
             "its pictures are not one list of SHA-256 digests for each product".into(),
         ));
     }
     for (product, pictures) in catalogue.products.iter_mut().zip(pictures) {
         product.pictures = pictures;
+    }
+    Ok(())
+}
+
+fn check_pictures(catalogue: &Catalogue) -> Result<(), Unpackable> {
+    let is_digest = |text: &String| {
+        text.len() == 64
+            && text
+                .bytes()
+                .all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+    };
+    if !catalogue
+        .pictures()
+        .flat_map(|(_, pictures)| pictures)
+        .all(is_digest)
+    {
+        return Err(Unpackable::Damaged(
+            "its pictures are not all SHA-256 digests".into(),
+        ));
     }
     match catalogue.picture_count() {
         0..=PICTURES_MAX => Ok(()),
@@ -382,6 +416,7 @@ mod tests {
                 brand: "Kölln".into(),
                 displays: 2,
                 period,
+                ..DisplayRule::default()
             }],
             ..Catalogue::default()
         }
@@ -492,8 +527,10 @@ mod tests {
 
     #[test]
     fn lists_of_a_later_version_are_skipped() {
-        let packed = add_frame(pack(&with_addresses()), &"a list that nobody knows yet");
-        assert_eq!(unpack(&packed).unwrap(), with_addresses());
+        let mut catalogue = with_addresses();
+        catalogue.displays[0].material = "Poster".into();
+        let packed = add_frame(pack(&catalogue), &"a list that nobody knows yet");
+        assert_eq!(unpack(&packed).unwrap(), catalogue);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //!
 //! Rows come from [`rails`] if there are boxes of packs, and else from the [`edges`] that price tags show.
 
+mod background;
 mod boxes;
 mod dictionary;
 mod edges;
@@ -29,22 +30,27 @@ pub(crate) mod tests;
 mod tilt;
 mod words;
 
+pub(crate) use edges::median;
 pub use index::Index;
 pub(crate) use index::Read;
 pub(crate) use terms::{Term, amount_in, terms};
+pub(crate) use tilt::Tilt;
 
 use jiff::civil::Date;
 
 use notation::Notation;
 use scene::{Scene, Thing};
 
-use crate::catalogue::Store;
+use crate::catalogue::{DisplayRule, Store};
 use crate::merge::merge;
 use crate::naming::{Clues, Naming, Purpose};
 use crate::report::Overlap;
 use crate::seen::Recognised;
-use crate::shelf::{Display, Gap, Shelf};
+use crate::shelf::{Display, Fault, Gap, Shelf};
 use crate::visit::{Outcome, Photo, SceneKind, Visit};
+
+/// A pack is printed on a poster that covers this fraction of it.
+const PRINTED: f64 = 0.7;
 
 /// Finds out what is on `photos`, the distinct photos of a visit, and how they overlap. Returns one shelf for each
 /// photo, with its duplicates marked; `None` for a photo that was not read.
@@ -61,6 +67,14 @@ pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<She
     let kinds = Vec::from_iter(photos.iter().map(|photo| visit.scene_of(photo)));
     let (mut shelves, overlaps) = shelves(&seen.collect::<Vec<_>>(), &kinds, index, store, visit);
     strays::remove(&mut shelves, photos, visit);
+    for (shelf, kind) in shelves.iter_mut().zip(kinds) {
+        if let (Some(shelf), SceneKind::Display) = (shelf, kind) {
+            // A poster has no packs, and those in a basket stand in no rows.
+            shelf
+                .faults
+                .retain(|fault| !matches!(fault, Fault::NoShelf | Fault::Cropped));
+        }
+    }
     (shelves, overlaps)
 }
 
@@ -87,7 +101,11 @@ fn shelves(
     store: &Store,
     visit: &Visit,
 ) -> (Vec<Option<Shelf>>, Vec<Overlap>) {
-    let scenes: Vec<Option<Scene<'_>>> = seen.iter().map(|seen| seen.map(Scene::of)).collect();
+    let mut scenes: Vec<Option<Scene<'_>>> = seen.iter().map(|seen| seen.map(Scene::of)).collect();
+    scenes
+        .iter_mut()
+        .flatten()
+        .for_each(|scene| drop_printed_packs(scene, index));
     let notation = Notation::of(&index.catalogue().prices, store, scenes.iter().flatten());
     let read = |(seen, scene): (&Option<&Recognised>, _)| {
         Some(photo((*seen)?, Option::as_ref(scene)?, index, notation))
@@ -97,7 +115,8 @@ fn shelves(
     let clues: Vec<Clues<'_>> = clues.into_iter().map(Option::unwrap_or_default).collect();
     let naming = Naming::new(&clues, index, store, visit);
     // Looks or names show how photos overlap, and overlapping photos then give second views of the packs.
-    if shelves.len() > 1 {
+    let lacks_looks = |shelf: &Shelf| shelf.facings.iter().any(|facing| facing.look.is_none());
+    if shelves.len() > 1 && shelves.iter().flatten().any(lacks_looks) {
         naming.name(&mut shelves, Purpose::Alignment);
     }
     let overlaps = merge_each_scene(&mut shelves, kinds);
@@ -140,6 +159,7 @@ fn photo<'a>(
         for facing in &mut shelf.facings {
             facing.look = recognised.look_of(facing.area).cloned().map(Box::new);
         }
+        background::mark(&mut shelf);
         clues.has_gallery = recognised.gallery.is_some();
     } else {
         words::shelf(&mut shelf, scene, index, notation);
@@ -159,10 +179,37 @@ pub fn letters(text: &str) -> String {
     terms::terms(text).into_iter().map(|term| term.text).collect()
 }
 
+/// A rule for the promotional material that the recogniser has seen here.
+fn material<'a>(thing: &Thing<'_>, index: &'a Index) -> Option<&'a DisplayRule> {
+    let name = thing.object.material.as_ref()?;
+    index
+        .catalogue()
+        .displays
+        .iter()
+        .find(|rule| rule.material == *name)
+}
+
+/// Packs that are printed on a poster are no facings.
+fn drop_printed_packs(scene: &mut Scene<'_>, index: &Index) {
+    for thing in scene
+        .displays
+        .iter()
+        .filter(|thing| material(thing, index).is_some_and(DisplayRule::is_flat))
+    {
+        scene
+            .packs
+            .retain(|pack| pack.object.area.covered_by(thing.object.area) < PRINTED);
+    }
+}
+
 fn display(thing: &Thing<'_>, index: &Index) -> Display {
-    let brand = index.name(&words::on(thing, index)).brand;
+    let listed = material(thing, index)
+        .map(|rule| rule.brand.as_str())
+        .filter(|brand| !brand.is_empty());
+    let brand = listed.or_else(|| index.name(&words::on(thing, index)).brand);
     Display {
         brand: brand.map(str::to_owned),
+        material: thing.object.material.clone(),
         area: thing.object.area,
         ..Display::default()
     }

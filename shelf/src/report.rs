@@ -21,10 +21,13 @@ mod actions;
 mod align;
 mod amend;
 mod assortment;
+mod bays;
+mod bounds;
 mod compliance;
 mod corrections;
 mod coverage;
 mod displays;
+mod extent;
 mod figures;
 mod findings;
 mod layout;
@@ -32,17 +35,20 @@ mod likeness;
 mod moves;
 mod offers;
 mod packs;
+mod panorama;
 mod photos;
 mod planogram;
 mod prices;
 mod products;
 mod questions;
 mod recognition;
+mod requests;
 mod retakes;
 pub(crate) mod rules;
 mod scene;
 mod sections;
 mod shares;
+mod stands;
 mod stock;
 #[cfg(test)]
 mod tests;
@@ -52,9 +58,13 @@ mod vacancy;
 mod warnings;
 
 pub use assortment::{Listing, Presence};
+pub use bounds::{Bound, Bounds};
+pub use displays::{DisplayCheck, WhyNoDisplays};
 pub use packs::{ListedPack, PackName};
+pub use panorama::Panorama;
 pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
+pub use requests::{PhotoRequest, Subject};
 pub use sections::{Section, Sections};
 pub use unchecked::{Cause, MustStockCounts, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
 pub use unknown::SURE;
@@ -118,7 +128,11 @@ pub struct Report {
     /// Photos that the rep should take again, because they failed or are not good enough. Requests that the rep has
     /// answered come last. An incomplete report has this list too.
     pub retakes: Vec<Retake>,
+    /// Photos that the rep should add: the rest of a shelf, and agreed displays.
+    #[serde(default)]
+    pub requests: Vec<PhotoRequest>,
     pub figures: Figures,
+    /// The shares of main shelves and coolers. Those of displays are in their sections.
     pub shares: Vec<Share>,
     /// Which scenes and categories the visit has photographed.
     #[serde(default)]
@@ -129,6 +143,9 @@ pub struct Report {
     /// reports that older versions wrote.
     #[serde(default)]
     pub displays: Vec<DisplayCheck>,
+    /// Promotional material, and then the displays of each brand without an agreement, such as a competitor.
+    #[serde(default)]
+    pub promotions: Vec<DisplayCheck>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub must_stock: Option<MustStockCounts>,
     /// Must-stock products that no photo shows, but that may be in the store, and why.
@@ -141,6 +158,9 @@ pub struct Report {
     pub planograms_not_checked: Vec<String>,
     /// Pairs of photos that show, or seem to show, the same part of a shelf.
     pub overlaps: Vec<Overlap>,
+    /// Each group of joined photos as one picture.
+    #[serde(default)]
+    pub panoramas: Vec<Panorama>,
     /// The products of the actions, questions and facings, sorted by SKU.
     #[serde(default)]
     pub products: Vec<ProductCard>,
@@ -268,6 +288,11 @@ pub struct Figures {
     pub perfect_store: Option<f64>,
     /// The score to show to people: see [`Report::score_at_least`].
     pub perfect_store_at_least: Option<f64>,
+    /// That score without what rests only on the rep's word.
+    pub perfect_store_on_photos: Option<f64>,
+    /// The figures to show to people. They keep in their denominators what could not be checked.
+    #[serde(default)]
+    pub bounds: Bounds,
 }
 
 /// A fraction that keeps its numerator and denominator, so that readers can see the counts behind it.
@@ -357,43 +382,6 @@ pub struct ShelfCheck {
     /// Counted from 1 from the top.
     pub shelf: u32,
     pub right_position: Ratio,
-}
-
-/// The displays of a brand: how many were agreed, and how many are on the photos.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct DisplayCheck {
-    /// The brand's name. If it is empty, this entry covers all brands that have no agreement of their own.
-    pub brand: String,
-    pub agreed: u32,
-    pub found: u32,
-    /// How many of `found` are certainly different displays. The others may be the same ones on other photos.
-    pub certain: u32,
-    /// Why the displays found could not be checked against the agreed number; `None` if they were checked.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub why_not_checked: Option<WhyNoDisplays>,
-}
-
-impl DisplayCheck {
-    /// True if the count of agreed displays may be too high, because two photos may show the same display.
-    pub fn is_doubtful(&self) -> bool {
-        self.why_not_checked.is_none() && self.certain < self.found.min(self.agreed)
-    }
-}
-
-/// Why displays were not checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum WhyNoDisplays {
-    /// Photos are still missing.
-    PhotosMissing,
-    /// A display may be on a photo that failed or is not good enough.
-    RetakeNeeded,
-    /// Not all photos were processed by a detector that can find displays.
-    NotSought,
-    /// A display whose brand was not read may be the one that is missing.
-    BrandNotRead,
-    /// Displays were found, but none were agreed.
-    NoneAgreed,
 }
 
 /// Two photos that show, or seem to show, the same part of a shelf. The photos are indexes into [`Report::shelves`].
@@ -509,7 +497,14 @@ impl Photos {
 }
 
 impl PhotoShelf {
-    fn new(photo: &Photo, visit: &Visit, shelf: Option<Shelf>) -> PhotoShelf {
+    fn new(photo: &Photo, visit: &Visit, mut shelf: Option<Shelf>) -> PhotoShelf {
+        for facing in shelf
+            .iter_mut()
+            .flat_map(|shelf| &mut shelf.facings)
+            .filter(|facing| facing.brand.is_none())
+        {
+            facing.counted_for = facing.counted_brand().map(|(brand, _)| brand.to_owned());
+        }
         PhotoShelf {
             job: photo.job,
             task: photo.task,

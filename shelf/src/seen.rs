@@ -67,6 +67,9 @@ pub struct Object {
     /// True for a price tag that is yellow, orange or red.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub signal_colour: bool,
+    /// For a display, the name of the promotional material whose picture it matches.
+    #[serde(rename = "pos_material", skip_serializing_if = "Option::is_none", default)]
+    pub material: Option<String>,
 }
 
 /// Skips what is no look. A customer's own recogniser may mean something else by this name.

@@ -22,6 +22,9 @@ pub struct Shelf {
     /// Sorted by row and then from left to right.
     pub gaps: Vec<Gap>,
     pub displays: Vec<Display>,
+    /// Packs that do not count: those behind the shelf, and those that a person has called another category.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub left_out: Vec<Area>,
     /// Why the rep should take this photo again; empty: the photo is good enough.
     pub faults: Vec<Fault>,
     /// Packs and tags that the photo's left and right side cut off. They help to find how photos overlap. This field is
@@ -31,6 +34,19 @@ pub struct Shelf {
 }
 
 impl Shelf {
+    /// Width and height in pixels. If they are not known, the photo ends where its last item does.
+    pub(crate) fn size(&self) -> [f64; 2] {
+        if self.width > 0 && self.height > 0 {
+            return [self.width.into(), self.height.into()];
+        }
+        let areas = self
+            .places()
+            .map(|(area, _)| area)
+            .chain(self.packs().map(|pack| pack.area));
+        let all = areas.fold(Area::from([0, 0, 1, 1]), Area::union);
+        [all.right.into(), all.bottom.into()]
+    }
+
     /// Everything that has a place on a shelf, with its row.
     pub fn places(&self) -> impl Iterator<Item = (Area, u32)> {
         let facings = self.facings.iter().map(|facing| (facing.area, facing.row));
@@ -82,6 +98,9 @@ pub struct Facing {
     /// The brand, if it is known. It may be known although the product is not.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub brand: Option<String>,
+    /// In a finished report: the brand in whose share it counts, if that is too unsure for `brand`.
+    #[serde(rename = "likely_brand", skip_serializing_if = "Option::is_none", default)]
+    pub counted_for: Option<String>,
     /// The probability that the product is right (or else the family, or else the brand), in percent.
     pub confidence: u8,
     #[serde(rename = "box")]
@@ -112,6 +131,12 @@ pub struct Facing {
     /// True if most photos of this place show no such pack. Not written to JSON.
     #[serde(skip)]
     pub is_outvoted: bool,
+    /// True if it seems to stand behind the shelf, or to be a part of the floor or the ceiling. Not written to JSON.
+    #[serde(skip)]
+    pub is_behind: bool,
+    /// True if a correction or a lesson says so. Not written to JSON.
+    #[serde(skip)]
+    pub is_other_category: bool,
     /// What the pack, or one of its group, looks like. Not written to JSON.
     #[serde(skip)]
     pub look: Option<Box<Look>>,
@@ -191,6 +216,9 @@ pub struct Display {
     /// The brand that it promotes, if it is known.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub brand: Option<String>,
+    /// The name of the catalogue's promotional material whose picture it matches.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub material: Option<String>,
     #[serde(rename = "box")]
     pub area: Area,
     /// Another photo shows the same display, which counts there and not here.

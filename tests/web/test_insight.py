@@ -238,8 +238,10 @@ def expected(
     def share_of(source: str, condition: str, having: str = "true") -> str:
         return figure(source, f"avg(({condition})::int)", having=having)
 
-    def ratio(count: str, of: str) -> str:
-        return figure(latest("visits", f"{of} > 0", ""), f"sum({count}) / sum({of})", f"sum({of})")
+    def ratio(count: str, of: str, still_open: str = "0") -> str:
+        return figure(
+            latest("visits", f"{of} > if(spot_check, {still_open}, 0)", ""), f"sum({count}) / sum({of})", f"sum({of})"
+        )
 
     stock = latest("products", "(own or must_stock) and status != 'not-checked'", ", product")
     must, prices = f"(from {stock} where must_stock)", latest("products", "price is not null", ", product")
@@ -248,24 +250,30 @@ def expected(
     found = latest("products", "own or must_stock", ", product", "status != 'not-checked' or in_doubt")
     due = f"(from {found} where must_stock)"
     if view == "share":
-        shelves = latest("shares", "scene != 'other'", ", category, scene")
+        shelves = paired(
+            latest("shares", "scene in ('main', 'cooler')", ", category, scene"), ", category, scene, series"
+        )
         shelf_keys = ", ".join(["period", *(name for name in by if name not in ("brand", "product"))])
         places = matching({name: value for name, value in filters.items() if name not in ("brand", "product")})
         whose = matching(filters) + ("" if {"brand", "product"} & {*by, *filters} else " and own")
         once = (
             f"(from {shelves} where {places} qualify row_number() over (partition by day, visit, category, scene) = 1)"
         )
-        totals = f"(select {shelf_keys}, sum(category_facings) as total from {once} group by all)"
+        totals = f"(select {shelf_keys}, sum(category_facings) as total, count(*) as seen from {once} group by all)"
         packs = shelves
         if "product" in by:
             sections = f"(select distinct day, visit, category, scene, uncertain from {shelves})"
             own = "case scene when 'display' then display_facings when 'cooler' then cooler_facings"
             own = f"coalesce({own} else facings - display_facings - cooler_facings end, 0) as facings"
             packs = f"(select * replace ({own}) from {rows('products')} join {sections} using (day, visit, category))"
-        facings = f"(select {keys}, sum(facings * ({whose})::int) as n from {packs} where {places} group by all)"
+        held = f"count(distinct (day, visit, category, scene)) filter (facings > 0 and {whose}) as held"
+        facings = (
+            f"(select {keys}, {held}, sum(facings * ({whose})::int) as n from {packs} where {places} group by all)"
+        )
         if {"brand", "product"} & {*by}:
-            facings = f"(select {keys}, sum(facings) as n from {packs} where {whose} group by all)"
+            facings = f"(select {keys}, {held}, sum(facings) as n from {packs} where {whose} group by all)"
         queries = {"share": f"select {keys}, n / total, total from {facings} join {totals} using ({shelf_keys})"}
+        queries["presence"] = f"select {keys}, held / seen, seen from {facings} join {totals} using ({shelf_keys})"
         queries["uncertain"] = figure(
             f"(from {packs} where {whose})",
             "sum(facings * uncertain::int) / sum(facings)",
@@ -273,6 +281,8 @@ def expected(
             "sum(facings) > 0",
         )
         if "product" not in by:
+            known = f"(from {shelves} where doubtful is not null and {whose})"
+            queries["doubtful"] = figure(known, "sum(doubtful) / sum(facings)", "sum(facings)", "sum(facings) > 0")
             agreed = f"(from {shelves} where target is not null and {whose})"
             queries["targets_met"] = share_of(agreed, "facings / category_facings >= target - 1e-9")
             sums = f"(select {keys}, (day, visit, category, scene) as s, sum(target) as t, max(category_facings) as n"
@@ -288,7 +298,14 @@ def expected(
             queries["score_at_least"] = figure(scored, "avg(coalesce(score_at_least, 0))")
             queries["planogram"] = ratio("facings_as_planned", "facings_planned")
             queries["displays"] = ratio("displays_found", "displays_agreed")
+            # Invented visits lack the newer columns, as those of earlier builds do.
+            facings, displays = "coalesce(facings_open, 0)", "coalesce(displays_open, 0)"
+            planned, agreed = f"facings_planned + {facings}", "coalesce(displays_due, displays_agreed)"
+            queries["planogram_at_least"] = ratio("coalesce(facings_as_planned, 0)", planned, facings)
+            there = f"{agreed} - {displays} - coalesce(displays_agreed - displays_found, 0)"
+            queries["displays_at_least"] = ratio(there, agreed, displays)
     else:
+        tags = latest("products", "price is not null or price_unread", ", product", "price is not null")
         queries = {
             "distribution": {
                 "distribution": share_of(stock, "status = 'present'"),
@@ -308,6 +325,9 @@ def expected(
                 "median": figure(prices, "median(price)"),
                 "highest": figure(prices, "max(price)"),
                 "compliance": share_of(f"(from {prices} where price_ok is not null)", "price_ok"),
+                "compliance_at_least": share_of(
+                    f"(from {tags} where price is null or price_ok is not null)", "price_ok is true"
+                ),
             },
             "gaps": {"out_of_stock": share_of(must, missing, f"count_if({missing}) > 0")},
             "repeated": {
@@ -393,7 +413,7 @@ def manual() -> dict[str, str]:
 def test_the_sql_of_the_manual_gives_the_views(office: Office, period: str) -> None:
     sql = manual()
     queries = {title: query for title, query in sql.items() if " by " in title}
-    assert len(queries) == 8
+    assert len(queries) == 9
     for environment, folder in zip(office.databases, ["real", "invented"], strict=True):
         client = office.cluster.client("reader", environment, name=f"reader-{environment}")
         db = duckdb.connect(config={"autoinstall_known_extensions": False, "threads": 1})

@@ -132,6 +132,8 @@ def check_figures(place: Locator, row: dict[str, Any]) -> None:
     assert row["figures"]
     # A bound takes the place of its plain figure.
     for name, figure in {name.split("_at_")[0]: one for name, one in sorted(row["figures"].items())}.items():
+        if name == "uncertain":
+            continue
         value = Decimal(str(figure["value"]))
         if name in ["median", "lowest", "highest"]:
             shown = f"{value.quantize(Decimal('0.01'), ROUND_HALF_UP)} {row['key']['currency']}"

@@ -163,10 +163,11 @@ def test_open_questions_show_everywhere_until_they_are_answered(
 
 def test_photos_merge_and_replace_only_within_their_scene(team: Team) -> None:
     assert team.visit("a", "101", (AISLE, None), (AISLE, "main"))["shares"][0]["facings"]["of"] == 20
-    assert team.visit("b", "101", (AISLE, None), (AISLE, "display"))["shares"][0]["facings"]["of"] == 40
+    both = team.visit("b", "101", (AISLE, None), (AISLE, "display"))
+    assert [part["shares"][0]["facings"]["of"] for part in [both, *both["sections"]["photographed"]]] == [20] * 3
     assert not team.visit("c", "101", (RIVALS, "display"))["questions"]
     assert team.visit("d", "101", (RIVALS[1:], None))["sections"]["photographed"][0]["scene"] == "other"
-    assert "do not replace it" in team.run("report", "d")
+    assert "Photograph the rest" in team.run("report", "d")
     assert team.view("share", "share", "scene") == {"main": (10, 20), "display": (2, 8)}
     assert team.view("availability", "availability_at_least", "store") == {"101": (10, 10)}
     api, photo = team.cluster.client("submitter", team.environment), team.shelf(AISLE)

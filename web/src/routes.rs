@@ -27,6 +27,14 @@ mod visits;
 /// Longest body of a route that sets no limit of its own, in bytes.
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
+/// Runs long work on a thread of its own, so that other requests go on.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|why| Problem::internal(format!("the work failed: {why}")))?
+}
+
 fn api() -> Routes {
     Routes::with_openapi(openapi::Head::openapi())
         .merge(visits::routes())

@@ -39,6 +39,9 @@ pub struct Object {
     /// True for a price tag that is yellow, orange or red.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub signal_colour: bool,
+    /// For a display, the name of the promotional material whose picture it matches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pos_material: Option<String>,
 }
 
 /// A product that a pack may be.
@@ -61,10 +64,10 @@ impl Object {
     pub const DISPLAY: &str = "display";
 }
 
-/// Shortens a result to at most `max_bytes` as JSON. Unlikely candidates and looks go first, and then the least certain
+/// Shortens a result to at most `max_bytes` as JSON. Unlikely candidates go first, then looks, and then the least certain
 /// words and objects. Returns how many of these were dropped. The others keep their order.
 pub fn fit(words: &mut Vec<Word>, objects: &mut Vec<Object>, max_bytes: usize) -> usize {
-    for (candidates, has_looks) in [(4, true), (3, true), (3, false), (2, false)] {
+    for (candidates, has_looks) in [(4, true), (3, true), (2, true), (1, true), (1, false)] {
         if RESULT_FRAME_BYTES + size(words) + size(objects) <= max_bytes {
             return 0;
         }
@@ -116,7 +119,12 @@ mod tests {
             look: Some("A".repeat(87)),
             ..Object::default()
         };
-        for (packs, left) in [(100, (6, true)), (200, (4, true)), (350, (3, false))] {
+        for (packs, left) in [
+            (100, (6, true)),
+            (200, (4, true)),
+            (330, (1, true)),
+            (500, (1, false)),
+        ] {
             let mut objects = vec![pack.clone(); packs];
             assert_eq!(fit(&mut Vec::new(), &mut objects, 64 * 1024), 0);
             assert_eq!((objects[0].candidates.len(), objects[0].look.is_some()), left);

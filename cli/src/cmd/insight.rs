@@ -31,6 +31,8 @@ pub enum InsightCommand {
     Prices(ViewArgs),
     /// The perfect-store score, planograms, displays, and what reps did
     Execution(ViewArgs),
+    /// Agreed displays and promotional material against those seen, and competitors' displays
+    Displays(ViewArgs),
     /// Which stores lack what they must stock
     Gaps(ViewArgs),
     /// What is out of stock again and again
@@ -52,7 +54,8 @@ pub enum InsightCommand {
 /// Options of a view.
 #[derive(Debug, Args)]
 pub struct ViewArgs {
-    /// Group by up to three of region, chain, channel, store, rep, visit, day, category, brand, product, task and scene, with commas
+    /// Group by up to three of region, chain, channel, store, rep, visit, day, category, brand, product, task, scene, kind and
+    /// material, with commas
     #[arg(long, value_name = "NAMES")]
     by: Option<String>,
     /// The time that one row covers: week, month or all [default: week]
@@ -97,6 +100,12 @@ pub struct ViewArgs {
     /// Only this scene, in share: main, display or cooler
     #[arg(long)]
     scene: Option<String>,
+    /// Only this kind, in displays
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only this promotional material, in displays
+    #[arg(long)]
+    material: Option<String>,
     /// Only our own products, or only those of others
     #[arg(long)]
     own: Option<bool>,
@@ -167,6 +176,7 @@ pub async fn run(ctx: &mut Context, command: InsightCommand) -> Result<Exit, Fai
         InsightCommand::Availability(args) => view(ctx, "availability", args).await?,
         InsightCommand::Share(args) => view(ctx, "share", args).await?,
         InsightCommand::Prices(args) => view(ctx, "prices", args).await?,
+        InsightCommand::Displays(args) => view(ctx, "displays", args).await?,
         InsightCommand::Execution(args) => view(ctx, "execution", args).await?,
         InsightCommand::Gaps(args) => view(ctx, "gaps", args).await?,
         InsightCommand::Repeated(args) => view(ctx, "repeated", args).await?,
@@ -221,6 +231,8 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         task,
         currency,
         scene,
+        kind,
+        material,
         own,
         sort,
         limit,
@@ -245,6 +257,8 @@ async fn view(ctx: &mut Context, name: &str, args: ViewArgs) -> Result<(), Failu
         task,
         currency,
         scene,
+        kind,
+        material,
         own,
         sort,
         limit,
@@ -331,7 +345,11 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
         let shown = |name: &&str| {
             let one = row.figures.get(*name)?;
             let (value, of) = (percent(one), one.of);
-            Some(match (one.open.unwrap_or(0), one.count) {
+            let on_word = one
+                .on_word
+                .filter(|count| *count > 0)
+                .map(|count| format!(" ({count} on the rep's word)"));
+            let text = match (one.open.unwrap_or(0), one.count) {
                 _ if is_price(one) => format!("{:.2} of {of}", one.value),
                 (0, _) => format!("{value} of {of}"),
                 (open, Some(count)) if name.ends_with("_at_most") => format!(
@@ -340,12 +358,17 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
                 ),
                 (open, Some(count)) => format!("≥ {value}: {count} found, {open} open, of {of}"),
                 (open, None) => format!("≥ {value}: {open} open, of {of}"),
-            })
+            };
+            Some(text + &on_word.unwrap_or_default())
         };
         cells.extend(figures.iter().map(shown).map(or_dash));
         let main = figures.first().and_then(|name| row.figures.get(*name));
         let change = main.and_then(|one| {
-            let change = one.same_stores?.change;
+            // What is open is no change, and the plain figure leaves it out.
+            let settled = one.same_stores.filter(|same| same.open + same.open_before == 0);
+            let change = settled
+                .or_else(|| row.figures.get(titles[0])?.same_stores)?
+                .change;
             Some(if is_price(one) {
                 format!("{change:+.2}")
             } else {

@@ -24,7 +24,7 @@ from .transport import path, request
 WAIT_SECONDS_MAX = 60
 
 Verdict = Literal["done", "not-possible", "wrong", "yes", "no"]
-Label = Literal["product", "not-in-catalogue", "not-a-pack", "not-here"]
+Label = Literal["product", "not-in-catalogue", "not-a-pack", "not-here", "other-category"]
 Scene = Literal["main", "display", "cooler"]
 
 

@@ -163,6 +163,7 @@ InsightView: TypeAlias = Literal[
     'gaps',
     'repeated',
     'accuracy',
+    'displays',
 ]
 
 
@@ -746,20 +747,13 @@ Left, top, right and bottom in pixels of the upright photo.
 ReportCount: TypeAlias = int
 
 
-class ReportDisplayCheck(TypedDict):
-    agreed: ReportCount
-    brand: str
-    certain: ReportCount
-    found: ReportCount
-    why_not_checked: NotRequired[
-        Literal[
-            'photos-missing',
-            'retake-needed',
-            'not-sought',
-            'brand-not-read',
-            'none-agreed',
-        ]
-    ]
+class ReportDesign(TypedDict):
+    """
+    Packs that look the same.
+    """
+
+    facings: ReportCount
+    look: str
 
 
 ReportFaults: TypeAlias = list[
@@ -776,6 +770,16 @@ ReportPhoto: TypeAlias = int
 class ReportPlace(TypedDict):
     index: int
     photo: ReportPhoto
+
+
+class ReportPlacedPhoto(TypedDict):
+    """
+    A photo in a panorama.
+    """
+
+    map: list[float]
+    photo: ReportPhoto
+    shown: bool
 
 
 ReportPrice: TypeAlias = float
@@ -814,6 +818,16 @@ class ReportShare(TypedDict):
     name: str
     target: NotRequired[float]
     uncertain: NotRequired[bool]
+
+
+class ReportShelfPart(TypedDict):
+    """
+    The photos show about `seen` of `bays` bays.
+    """
+
+    bays: ReportCount
+    missing: list[ReportCount]
+    seen: ReportCount
 
 
 ReportSku: TypeAlias = str
@@ -1030,7 +1044,9 @@ class VisitFindings(TypedDict):
     found: int
     missing: int
     of: int
+    on_word: int
     open: int
+    part_of_shelf: bool
     score_at_least: NotRequired[float | None]
     unanswered: int
 
@@ -1354,22 +1370,6 @@ class AssortmentItem(TypedDict):
     status: Literal['present', 'missing', 'not-checked', 'not-seen']
 
 
-class Figures(TypedDict):
-    """
-    The key figures, as the photos show the store. null: too little of this kind could be checked.
-    """
-
-    availability: ReportRatioOrNull
-    displays: NotRequired[ReportRatioOrNull]
-    out_of_stock: ReportRatioOrNull
-    perfect_store: float | None
-    perfect_store_at_least: NotRequired[float | None]
-    planogram_compliance: ReportRatioOrNull
-    price_compliance: ReportRatioOrNull
-    prices_read: ReportRatioOrNull
-    share_targets: ReportRatioOrNull
-
-
 class MustStock(TypedDict):
     """
     How many must-stock products the store has. Each is present, missing, asked about or not checked. Missing in reports of earlier versions.
@@ -1378,6 +1378,7 @@ class MustStock(TypedDict):
     asked: ReportCount
     missing: ReportCount
     not_checked: ReportCount
+    on_word: NotRequired[ReportCount]
     present: ReportCount
     total: ReportCount
 
@@ -1454,6 +1455,40 @@ class ReportAnswer(TypedDict):
     verdict: Literal['done', 'not-possible', 'wrong', 'yes', 'no']
 
 
+class ReportBay(TypedDict):
+    """
+    A stretch of a shelf, about as wide as a usual bay.
+    """
+
+    box: ReportBox
+    brands: list[str]
+    designs: list[ReportDesign]
+    facings: dict[str, Any]
+    panorama: ReportCount
+
+
+class ReportBound(TypedDict):
+    """
+    `count` of `of` are as agreed, and `open` more may be.
+    """
+
+    count: ReportCount
+    of: ReportCount
+    on_word: ReportCount
+    open: ReportCount
+
+
+class ReportBounds(TypedDict):
+    """
+    The figures of these names, with what could not be checked in their denominators. null: nothing is agreed.
+    """
+
+    displays: ReportBound | None
+    planogram_compliance: ReportBound | None
+    price_compliance: ReportBound | None
+    share_targets: ReportBound | None
+
+
 class ReportDisplay(TypedDict):
     """
     Promotional material, such as a display or poster.
@@ -1462,7 +1497,30 @@ class ReportDisplay(TypedDict):
     box: ReportBox
     brand: NotRequired[str]
     duplicate_of: NotRequired[ReportPlace]
+    material: NotRequired[str]
     maybe_duplicate_of: NotRequired[ReportPlace]
+
+
+class ReportDisplayCheck(TypedDict):
+    agreed: ReportCount
+    brand: str
+    certain: ReportCount
+    found: ReportCount
+    kind: NotRequired[str]
+    material: NotRequired[str]
+    on_word: NotRequired[ReportCount]
+    own: NotRequired[bool]
+    picture: NotRequired[str]
+    places: NotRequired[list[ReportRegion]]
+    why_not_checked: NotRequired[
+        Literal[
+            'photos-missing',
+            'retake-needed',
+            'not-sought',
+            'brand-not-read',
+            'none-agreed',
+        ]
+    ]
 
 
 class ReportFacing(TypedDict):
@@ -1475,6 +1533,7 @@ class ReportFacing(TypedDict):
     confidence: int
     duplicate_of: NotRequired[ReportPlace]
     family: NotRequired[str]
+    likely_brand: NotRequired[str]
     row: ReportRow
     sku: NotRequired[ReportSku]
     tag: NotRequired[ReportTagIndex]
@@ -1489,6 +1548,36 @@ class ReportGap(TypedDict):
     duplicate_of: NotRequired[ReportPlace]
     row: ReportRow
     tag: NotRequired[ReportTagIndex]
+
+
+class ReportPanorama(TypedDict):
+    """
+    Joined photos as one picture. A usual pack is about 100 of its units high.
+    """
+
+    height: int
+    missing: list[ReportBox]
+    photos: list[ReportPlacedPhoto]
+    scene: ReportScene
+    width: int
+
+
+class ReportPhotoRequest(TypedDict):
+    """
+    A photo that the rep should add.
+    """
+
+    answer: NotRequired[ReportAnswer]
+    bays: NotRequired[ReportCount]
+    brand: NotRequired[str]
+    brands: NotRequired[list[str]]
+    category: NotRequired[str]
+    id: str
+    material: NotRequired[str]
+    scene: NotRequired[ReportScene]
+    seen: NotRequired[ReportCount]
+    subject: Literal['shelf', 'display']
+    text: str
 
 
 class Shelf(TypedDict):
@@ -1543,11 +1632,15 @@ class ReportSection(TypedDict):
     One category in one scene.
     """
 
+    bays: NotRequired[list[ReportBay]]
     category: str
     day: str
     facings: NotRequired[dict[str, Any]]
+    part: NotRequired[ReportShelfPart]
     places: ReportCount
+    previous: NotRequired[str]
     scene: ReportScene
+    series: NotRequired[ReportCount]
     shares: NotRequired[list[ReportShare]]
     visit: NotRequired[str]
 
@@ -1558,6 +1651,7 @@ class ReportShelf(TypedDict):
     faults: ReportFaults
     gaps: list[ReportGap]
     height: ReportCount
+    left_out: NotRequired[list[ReportBox]]
     rows: ReportCount
     tags: list[ReportTag]
     width: ReportCount
@@ -1712,6 +1806,7 @@ class InsightFigure(TypedDict):
     change: NotRequired[float | None]
     count: NotRequired[int | None]
     of: int
+    on_word: NotRequired[int | None]
     open: NotRequired[int | None]
     review: NotRequired[ReviewEstimate | None]
     same_stores: NotRequired[InsightComparison | None]
@@ -1744,6 +1839,24 @@ class Inventory(TypedDict):
     items: NotRequired[list[InventoryItem]]
     regions: NotRequired[list[str]]
     settings: NotRequired[dict[str, str]]
+
+
+class Figures(TypedDict):
+    """
+    The key figures, as the photos show the store. null: too little of this kind could be checked.
+    """
+
+    availability: ReportRatioOrNull
+    bounds: NotRequired[ReportBounds]
+    displays: NotRequired[ReportRatioOrNull]
+    out_of_stock: ReportRatioOrNull
+    perfect_store: float | None
+    perfect_store_at_least: NotRequired[float | None]
+    perfect_store_on_photos: NotRequired[float | None]
+    planogram_compliance: ReportRatioOrNull
+    price_compliance: ReportRatioOrNull
+    prices_read: ReportRatioOrNull
+    share_targets: ReportRatioOrNull
 
 
 class Sections(TypedDict):
@@ -1835,15 +1948,18 @@ class Report(TypedDict):
     newer_answers: NotRequired[bool]
     not_checked: list[NotCheckedItem]
     overlaps: list[Overlap]
+    panoramas: NotRequired[list[ReportPanorama]]
     photos: Photos
     planograms: list[ReportPlanogramCheck]
     planograms_not_checked: NotRequired[list[str]]
     prices: list[ReportPriceCheck]
     prices_not_checked: NotRequired[list[PricesNotCheckedItem]]
     products: NotRequired[list[Product1]]
+    promotions: NotRequired[list[ReportDisplayCheck]]
     questions: NotRequired[list[ReportQuestion]]
     recognisers: NotRequired[list[str]]
     rep: NotRequired[str]
+    requests: NotRequired[list[ReportPhotoRequest]]
     retakes: list[ReportRetake]
     revision: int
     sales_region: NotRequired[str]

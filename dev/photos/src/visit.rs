@@ -1,11 +1,12 @@
 //! Visits of a sales rep to invented stores. Each has overlapping photos of one or two fixtures (shelving units),
 //! deliberate problems such as sold-out products, and the exact ground truth. Start with [`Visit::new`].
 
+pub mod aisle;
 pub mod assortment;
 mod files;
 mod fixture;
 mod layout;
-mod pack_shot;
+pub mod pack_shot;
 mod problems;
 pub mod render;
 mod scene;

@@ -76,11 +76,11 @@ impl<'a> Galleries<'a> {
                     .extend(describe(process, &product.sku, PictureKind::Name, &scratch)?);
             }
         }
-        for product in &catalogue.products {
-            for picture in &product.pictures {
+        for (sku, pictures) in catalogue.pictures() {
+            for picture in pictures {
                 all.entries.extend(describe(
                     process,
-                    &product.sku,
+                    sku,
                     PictureKind::PackShot,
                     &store.join(picture),
                 )?);

@@ -79,13 +79,11 @@ fn catalogue(ctx: &mut Context, args: &ShelvesArgs, store: &Path) -> Result<Cata
         kept.map(|()| digest)
             .map_err(|error| Unusable(format!("cannot be copied: {error}")))
     };
-    for product in &mut catalogue.products {
-        for source in found.pictures.remove(&product.sku).unwrap_or_default() {
+    for (sku, pictures) in catalogue.pictures_mut() {
+        for source in found.pictures.remove(sku).unwrap_or_default() {
             match keep(&source) {
-                Ok(digest) => product.pictures.push(digest),
-                Err(why) => ctx
-                    .out
-                    .note(&clean(&format!("A picture of {} {why}", product.sku))),
+                Ok(digest) => pictures.push(digest),
+                Err(why) => ctx.out.note(&clean(&format!("A picture of {sku} {why}"))),
             }
         }
     }

@@ -52,7 +52,7 @@ pub struct Correction {
     pub at: String,
     /// Null: it teaches only its author's visits.
     pub approved_by: Option<String>,
-    /// `product`, `not-in-catalogue`, `not-a-pack` or `not-here`.
+    /// `product`, `not-in-catalogue`, `not-a-pack`, `not-here` or `other-category`.
     pub label: String,
     pub sku: Option<String>,
     /// True if recognition had missed the pack.

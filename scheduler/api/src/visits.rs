@@ -58,8 +58,12 @@ pub struct VisitFindings {
     pub of: u32,
     /// Questions and requests for another photo that have no answer.
     pub unanswered: u32,
-    /// The perfect-store score if no open product is on the shelf, 0 to 1.
+    /// The perfect-store score if all that is open is bad news, 0 to 1.
     pub score_at_least: Option<f64>,
+    /// How many of the found products rest only on the rep's word.
+    pub on_word: u32,
+    /// True if the photos show only a part of a shelf that an earlier visit saw.
+    pub part_of_shelf: bool,
 }
 
 impl From<v1::VisitFindings> for VisitFindings {
@@ -71,6 +75,8 @@ impl From<v1::VisitFindings> for VisitFindings {
             of: all.of,
             unanswered: all.unanswered,
             score_at_least: all.score_at_least,
+            on_word: all.on_word,
+            part_of_shelf: all.part_of_shelf,
         }
     }
 }

@@ -43,8 +43,8 @@ pub struct Answer {
     pub total: usize,
     /// The rows, the newest period first.
     pub rows: Vec<Row>,
-    /// The rows of the newest period whose main figure, or its bound, changed most in the same stores. A change counts
-    /// more if more was measured.
+    /// The rows of the newest period whose main figure changed most in the same stores. A change counts more if more was
+    /// measured. What is open is no change.
     pub changes: Vec<Row>,
     /// Only in `accuracy`: the products with most mistakes in the whole range.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,6 +80,10 @@ pub struct Figure {
     /// In a figure that ends with `_at_least` or `_at_most`: how many of `of` are open. They count as bad news.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open: Option<u64>,
+    /// In such a figure: how many of `of` count as good news only on the rep's word. In a score: how many stores have
+    /// some of that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_word: Option<u64>,
     /// The value in the period before, which may be from other stores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<f64>,
@@ -137,7 +141,7 @@ impl Scan {
         let plan = &self.plan;
         if plan.by.iter().all(|by| by.is_of_shelf()) {
             // Shelves without any of the facings have a share of 0.
-            for key in self.facings.keys() {
+            for key in self.wholes.keys() {
                 self.groups.start(*key);
             }
         }
@@ -184,7 +188,7 @@ impl Scan {
         rows.sort_unstable_by(order);
         let newest = rows.iter().take_while(|(key, _)| key.period == rows[0].0.period);
         let mut changes: Vec<_> = newest
-            .filter_map(|(key, _)| Some((self.weight_of_change(*key, main)?, *key)))
+            .filter_map(|(key, _)| Some((self.weight_of_change(*key, figures.start)?, *key)))
             .collect();
         changes.sort_by(|one, other| other.0.total_cmp(&one.0));
         self.reviewed(Answer {
@@ -225,14 +229,12 @@ impl Scan {
             .starts
             .get(&key)
             .map_or([0, 0], |at| self.groups.sums[at + figure]);
-        if self.plan.view == View::Share && figure == 0 {
-            [
-                count,
-                self.facings.get(&self.shelves_of(key)).copied().unwrap_or(0),
-            ]
-        } else {
-            [count, of]
-        }
+        let whole = |at: usize| {
+            self.wholes
+                .get(&self.shelves_of(key))
+                .map_or(0, |whole| whole[at])
+        };
+        [count, self.plan.view.whole_of(figure).map_or(of, whole)]
     }
 
     fn sum_before(&self, key: Key, figure: usize) -> Sum {
@@ -265,16 +267,25 @@ impl Scan {
     /// Chance moves a figure by about one over the root of its denominator. So a change is weighted by that root, and
     /// a single store does not top the list.
     fn weight_of_change(&self, key: Key, figure: usize) -> Option<f64> {
-        let unit = self.plan.view.figures()[figure].1;
-        let [now, before] = self.compared(key, figure);
-        let (value, earlier) = (unit.value(now)?, unit.value(before)?);
-        let scale = if unit == Unit::Price {
-            value.max(earlier)
-        } else {
-            1.0
+        let view = self.plan.view;
+        let change = |figure: usize| {
+            let (unit, [now, before]) = (view.figures()[figure].1, self.compared(key, figure));
+            let (value, earlier) = (unit.value(now)?, unit.value(before)?);
+            let scale = if unit == Unit::Price {
+                value.max(earlier)
+            } else {
+                1.0
+            };
+            Some((value - earlier) / scale * (now[1].min(before[1]) as f64).sqrt())
         };
-        let weight = (value - earlier).abs() / scale * (now[1].min(before[1]) as f64).sqrt();
-        (weight > 0.0).then_some(weight)
+        let plain = change(figure)?;
+        // Two plain scores may have different parts. So the bound must have moved the same way.
+        let bound = if view == View::Execution {
+            change(view.shown(figure))?
+        } else {
+            plain
+        };
+        (plain * bound > 0.0).then(|| plain.abs().min(bound.abs()))
     }
 
     fn row(&self, key: Key) -> Row {
@@ -299,6 +310,7 @@ impl Scan {
             };
             let figure = Figure {
                 open: open.map(|at| self.sum(key, at)[0]),
+                on_word: open.map(|at| self.sum(key, at)[1]),
                 same_stores: same_stores(),
                 review: None,
                 value,
@@ -306,7 +318,9 @@ impl Scan {
                 of: sum[1],
                 before,
                 change: before.map(|before| rounded(value - before)),
-                target: has_target.then(|| Unit::Mean.value(self.sum(key, 3))).flatten(),
+                target: has_target
+                    .then(|| Unit::Mean.value(self.sum(key, view.figures().len())))
+                    .flatten(),
             };
             Some(((*name).to_owned(), figure))
         };

@@ -50,12 +50,18 @@ impl Counted<'_> {
     /// True the first time that it is called with this code, unless the other period lacks that.
     #[inline]
     pub fn is_first(&mut self, code: u32) -> bool {
+        self.mark(code) && self.other.is_none_or(|other| other.has(code))
+    }
+
+    /// True the first time that it is called with this code.
+    #[inline]
+    pub fn mark(&mut self, code: u32) -> bool {
         let (bits, word, bit) = (&mut self.marks.bits, code as usize / 64, 1 << (code % 64));
         if word >= bits.len() {
             bits.resize(word + 1, 0);
         }
         let is_first = bits[word] & bit == 0;
         bits[word] |= bit;
-        is_first && self.other.is_none_or(|other| other.has(code))
+        is_first
     }
 }

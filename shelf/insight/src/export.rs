@@ -14,7 +14,7 @@ use rebound_text::{Keep, path_segment};
 
 use crate::file::Reader;
 use crate::tables::{Kind, NOT_CHECKED, Table, meaning};
-use crate::{Answer, Day, InsightError};
+use crate::{Answer, Day, Figure, InsightError};
 
 /// Tells spreadsheets that a file is UTF-8.
 pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
@@ -72,13 +72,19 @@ fn evidence(table: Table, column: &str) -> Option<Evidence> {
     })
 }
 
-/// Flags that facts of earlier builds lack. Their visits have no `unanswered`, also after a merge.
-const LATER_FLAGS: [&str; 3] = ["offer", "in_doubt", "spot_check"];
+/// For a column that facts of earlier builds lack: one of [`Table::Visits`] that is empty in just these, also after a merge.
+fn added_with(column: &str) -> Option<&'static str> {
+    match column {
+        "offer" | "in_doubt" | "spot_check" => Some("unanswered"),
+        "on_word" | "price_unread" => Some("products_on_word"),
+        _ => None,
+    }
+}
 
 fn is_optional((table, name, kind): Column) -> bool {
     matches!(kind, Kind::Scaled(_) | Kind::MaybeCount)
         || evidence(table, name).is_some()
-        || LATER_FLAGS.contains(&name)
+        || added_with(name).is_some()
 }
 
 /// One column of an export of `table`, for these visits.
@@ -100,9 +106,9 @@ fn cells(
             *cell = cell.filter(|_| is_checked(one, other));
         }
     }
-    if LATER_FLAGS.contains(&name) {
-        let unanswered = file.column(Table::Visits, "unanswered")?;
-        for visit in visits.iter().filter(|visit| unanswered[**visit] == 0) {
+    if let Some(sign) = added_with(name) {
+        let sign = file.column(Table::Visits, sign)?;
+        for visit in visits.iter().filter(|visit| sign[**visit] == 0) {
             column[file.rows(from, *visit)].fill(None);
         }
     }
@@ -249,9 +255,78 @@ pub fn csv_lines(date: Date, day: &Day<'_>, table: Table) -> Result<Vec<u8>, Ins
     writer.into_inner().map_err(InsightError::unwritable)
 }
 
+/// The end of a column's name, and its cell for a figure.
+type FigureColumn = (&'static str, fn(&Figure) -> String);
+
+const VALUES: [FigureColumn; 5] = [
+    ("", |figure| figure.value.to_string()),
+    ("_count", |figure| or_empty(figure.count)),
+    ("_of", |figure| figure.of.to_string()),
+    ("_before", |figure| or_empty(figure.before)),
+    ("_target", |figure| or_empty(figure.target)),
+];
+const DOUBTS: [FigureColumn; 2] = [
+    ("_open", |figure| or_empty(figure.open)),
+    ("_same_stores_change", |figure| {
+        or_empty(figure.same_stores.map(|same| same.change))
+    }),
+];
+const REVIEW: [FigureColumn; 7] = [
+    ("_review", |figure| {
+        or_empty(figure.review.map(|review| review.status.name()))
+    }),
+    ("_corrected", |figure| {
+        or_empty(figure.review.and_then(|review| review.value))
+    }),
+    ("_low", |figure| {
+        or_empty(figure.review.and_then(|review| review.low))
+    }),
+    ("_high", |figure| {
+        or_empty(figure.review.and_then(|review| review.high))
+    }),
+    ("_answers", |figure| {
+        or_empty(figure.review.map(|review| review.answers))
+    }),
+    ("_unclear", |figure| {
+        or_empty(figure.review.map(|review| review.unclear))
+    }),
+    ("_coverage", |figure| {
+        or_empty(figure.review.and_then(|review| review.coverage))
+    }),
+];
+const ON_WORD: [FigureColumn; 1] = [("_on_word", |figure| or_empty(figure.on_word))];
+/// These figures come behind all others, so that the columns of earlier builds keep their places.
+const LATER_FIGURES: [&str; 5] = [
+    "doubtful",
+    "presence",
+    "compliance_at_least",
+    "planogram_at_least",
+    "displays_at_least",
+];
+
 impl Answer {
-    /// The rows as CSV. Each figure has five columns: its value, and then `_count`, `_of`, `_before` and `_target`.
-    /// Behind all those, each has `_open` and `_same_stores_change`. Last comes what the review says of each.
+    /// The figure and the content of each column behind the key.
+    fn csv_columns(&self) -> Vec<(&String, FigureColumn)> {
+        let mut columns = Vec::new();
+        let mut add = |cells: &[FigureColumn], is_meant: &dyn Fn(&str) -> bool| {
+            for name in self.figures.iter().filter(|name| is_meant(name)) {
+                columns.extend(cells.iter().map(|cell| (name, *cell)));
+            }
+        };
+        let is_early = |name: &str| !LATER_FIGURES.contains(&name);
+        add(&VALUES, &is_early);
+        add(&DOUBTS, &is_early);
+        add(&REVIEW, &|name| {
+            self.view.is_reviewed()
+                && is_early(name)
+                && !["checked", "targets_met", "uncertain"].contains(&name)
+        });
+        add(&[&VALUES[..], &DOUBTS].concat(), &|name| !is_early(name));
+        add(&ON_WORD, &|name| name.ends_with("_at_least"));
+        columns
+    }
+
+    /// The rows as CSV: the period, the key, and several columns for each figure.
     pub fn csv(&self) -> Result<Vec<u8>, InsightError> {
         let mut writer = csv::Writer::from_writer(BYTE_ORDER_MARK.as_bytes().to_vec());
         let named = || {
@@ -259,38 +334,14 @@ impl Answer {
                 .iter()
                 .filter(|by| ["store", "product"].contains(&by.as_str()))
         };
-        let mut head = vec!["period".to_owned()];
+        let (mut head, columns) = (vec!["period".to_owned()], self.csv_columns());
         head.extend(
             self.by
                 .iter()
                 .cloned()
                 .chain(named().map(|by| format!("{by}_name"))),
         );
-        for name in &self.figures {
-            head.extend(["", "_count", "_of", "_before", "_target"].map(|end| format!("{name}{end}")));
-        }
-        for name in &self.figures {
-            head.extend(["_open", "_same_stores_change"].map(|end| format!("{name}{end}")));
-        }
-        let reviewed = || {
-            self.figures.iter().filter(|name| {
-                self.view.is_reviewed() && !["checked", "targets_met", "uncertain"].contains(&name.as_str())
-            })
-        };
-        for name in reviewed() {
-            head.extend(
-                [
-                    "review",
-                    "corrected",
-                    "low",
-                    "high",
-                    "answers",
-                    "unclear",
-                    "coverage",
-                ]
-                .map(|end| format!("{name}_{end}")),
-            );
-        }
+        head.extend(columns.iter().map(|(name, (end, _))| format!("{name}{end}")));
         writer.write_record(head).map_err(InsightError::unwritable)?;
         for row in &self.rows {
             let mut line = vec![row.period.to_string()];
@@ -300,34 +351,11 @@ impl Answer {
                 .map(|by| row.key.get(by))
                 .chain(named().map(|by| row.names.get(by)));
             line.extend(words.map(|word| or_empty(word.map(|word| as_text(word)))));
-            for figure in self.figures.iter().map(|name| row.figures.get(name)) {
-                line.extend(figure.map_or_else(Default::default, |one| {
-                    [
-                        one.value.to_string(),
-                        or_empty(one.count),
-                        one.of.to_string(),
-                        or_empty(one.before),
-                        or_empty(one.target),
-                    ]
-                }));
-            }
-            for figure in self.figures.iter().map(|name| row.figures.get(name)) {
-                line.push(or_empty(figure.and_then(|one| one.open)));
-                line.push(or_empty(figure.and_then(|one| Some(one.same_stores?.change))));
-            }
-            for review in reviewed().map(|name| row.figures.get(name)?.review) {
-                line.extend(review.map_or_else(Default::default, |one| {
-                    [
-                        one.status.name().to_owned(),
-                        or_empty(one.value),
-                        or_empty(one.low),
-                        or_empty(one.high),
-                        one.answers.to_string(),
-                        one.unclear.to_string(),
-                        or_empty(one.coverage),
-                    ]
-                }));
-            }
+            line.extend(
+                columns
+                    .iter()
+                    .map(|(name, (_, cell))| row.figures.get(*name).map(cell).unwrap_or_default()),
+            );
             writer.write_record(line).map_err(InsightError::unwritable)?;
         }
         writer.into_inner().map_err(InsightError::unwritable)

@@ -15,15 +15,18 @@ impl Builder {
         self.add_visit(report);
         self.add_products(report);
         self.add_shares(report);
-        for one in &report.displays {
-            let checked = Cell::of(one.why_not_checked.is_none());
+        for check in report.all_displays() {
             self.row(
                 Table::Displays,
                 &[
-                    Text(&one.brand),
-                    Cell::of(one.agreed),
-                    Cell::of(one.found),
-                    checked,
+                    Text(&check.brand),
+                    Cell::of(check.agreed),
+                    Cell::of(check.found),
+                    Cell::of(check.why_not_checked.is_none()),
+                    Cell::of(check.own || check.agreed > 0),
+                    Text(&check.kind),
+                    Text(&check.material),
+                    Cell::of(check.on_word),
                 ],
             );
         }
@@ -32,8 +35,14 @@ impl Builder {
 
     fn add_visit(&mut self, report: &Report) {
         let (store, figures, stock) = (&report.store, &report.figures, report.stock());
-        let [planogram, displays] = [figures.planogram_compliance, figures.displays]
-            .map(|ratio| ratio.map_or((0, 0), |ratio| (ratio.count, ratio.of)));
+        let displays = figures.displays.map_or((0, 0), |ratio| (ratio.count, ratio.of));
+        let bounds = report.bounds();
+        // A part of a shelf does not replace the whole.
+        let planogram = bounds
+            .planogram_compliance
+            .filter(|_| !report.sections.has_part())
+            .unwrap_or_default();
+        let due = bounds.displays.unwrap_or_default();
         // Ids of jobs grow with time, so they order the visits of one day.
         let sequence = report.shelves.iter().map(|photo| photo.job).min();
         self.row(
@@ -51,8 +60,8 @@ impl Builder {
                 Cell::of(report.catalogue),
                 Cell::of(report.complete),
                 Cell::fraction(figures.perfect_store),
-                Cell::of(planogram.0),
-                Cell::of(planogram.1),
+                Cell::of(planogram.count),
+                Cell::of(planogram.of - planogram.open),
                 Cell::of(displays.0),
                 Cell::of(displays.1),
                 Cell::scaled(Some(stock.present)),
@@ -62,6 +71,12 @@ impl Builder {
                 Cell::scaled(Some(report.unanswered())),
                 Cell::fraction(report.score_at_least()),
                 Cell::of(report.is_spot_check()),
+                Cell::scaled(Some(stock.on_word)),
+                Cell::fraction(figures.perfect_store_on_photos),
+                Cell::scaled(Some(planogram.open)),
+                Cell::scaled(Some(due.of)),
+                Cell::scaled(Some(due.open)),
+                Cell::scaled(Some(due.on_word)),
             ],
         );
     }
@@ -75,6 +90,7 @@ impl Builder {
                 *lowest = tag;
             }
         }
+        let unread = report.unread_prices();
         for one in &report.assortment {
             let tag = tags.get(one.sku.as_str());
             let facings_in = |scene| {
@@ -109,6 +125,8 @@ impl Builder {
                     Cell::of(report.is_in_doubt(one)),
                     facings_in(SceneKind::Display),
                     facings_in(SceneKind::Cooler),
+                    Cell::of(report.is_on_word(&one.sku)),
+                    Cell::of(unread.contains(one.sku.as_str())),
                 ],
             );
         }
@@ -116,10 +134,13 @@ impl Builder {
 
     fn add_shares(&mut self, report: &Report) {
         let all = report
-            .shares_by_scene()
+            .shares_by_section()
             .into_iter()
-            .flat_map(|(scene, shares)| shares.iter().map(move |share| (scene, share)));
-        for (scene, share) in all.filter(|(_, share)| share.kind != ShareKind::Manufacturer) {
+            .flat_map(|(section, shares)| shares.iter().map(move |share| (section, share)));
+        for (section, share) in all.filter(|(_, share)| share.kind != ShareKind::Manufacturer) {
+            let (scene, series) = section.map_or((SceneKind::Main, 0), |section| {
+                (section.stands_for(), section.series)
+            });
             let is_own = |one: &Listing| one.own && one.brand == share.name;
             let own = share.kind == ShareKind::Brand && report.assortment.iter().any(is_own);
             self.row(
@@ -133,6 +154,8 @@ impl Builder {
                     Cell::fraction(share.target.filter(|_| scene != SceneKind::Display)),
                     Cell::of(share.uncertain),
                     Text(scene.name()),
+                    Cell::scaled(Some(share.doubtful)),
+                    Cell::of(series),
                 ],
             );
         }

@@ -67,17 +67,18 @@ impl Builder {
         code
     }
 
-    /// Adds a row. One of [`Table::Visits`] begins a visit, to which the following rows belong.
+    /// Adds a row. One of [`Table::Visits`] begins a visit, to which the following rows belong. Columns beyond
+    /// the cells are empty.
     pub(crate) fn row(&mut self, table: Table, cells: &[Cell<'_>]) {
-        assert_eq!(cells.len(), table.columns().len(), "a row of {table:?}");
+        assert!(cells.len() <= table.columns().len(), "a row of {table:?}");
         if table == Table::Visits {
             self.counts.iter_mut().for_each(|counts| counts.push(0));
         }
         if let Some(count) = self.counts[table as usize].last_mut() {
             *count += 1;
         }
-        for (at, cell) in cells.iter().enumerate() {
-            let number = match *cell {
+        for at in 0..table.columns().len() {
+            let number = match cells.get(at).copied().unwrap_or(Cell::Number(0)) {
                 Cell::Text(word) => self.code(word),
                 Cell::Number(number) => number,
             };

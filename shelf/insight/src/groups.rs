@@ -78,15 +78,28 @@ impl View {
     /// The names of the figures for people, each with that of the figure whose numbers they see.
     pub fn shown_names(self) -> impl Iterator<Item = [&'static str; 2]> {
         let all = self.figures();
-        (0..all.len() - self.bounds()).map(move |at| [all[at].0, all[self.shown(at)].0])
+        // `uncertain` is the same for all brands on a shelf, so people get `doubtful` instead.
+        (0..all.len() - self.bounds())
+            .filter(move |at| all[*at].0 != "uncertain")
+            .map(move |at| [all[at].0, all[self.shown(at)].0])
     }
 
     /// How many of the last figures are bounds: they count what is open as bad news.
     pub(crate) fn bounds(self) -> usize {
         match self {
             View::Distribution | View::Availability => 2,
-            View::Execution => 1,
+            View::Execution => 3,
+            View::Prices | View::Displays => 1,
             _ => 0,
+        }
+    }
+
+    /// For a figure whose denominator is the same for all brands: its index in a [whole](crate::Scan::wholes).
+    pub(crate) fn whole_of(self, figure: usize) -> Option<usize> {
+        match self.figures().get(figure)?.0 {
+            "share" | "display_share" => Some(0),
+            "presence" => Some(1),
+            _ => None,
         }
     }
 
@@ -107,12 +120,24 @@ impl View {
                 ("availability_at_least", Ratio),
                 ("out_of_stock_at_most", Ratio),
             ],
-            View::Share => &[("share", Ratio), ("targets_met", Ratio), ("uncertain", Ratio)],
+            View::Share => &[
+                ("share", Ratio),
+                ("targets_met", Ratio),
+                ("uncertain", Ratio),
+                ("doubtful", Ratio),
+                ("presence", Ratio),
+            ],
+            View::Displays => &[
+                ("displays", Ratio),
+                ("display_share", Ratio),
+                ("displays_at_least", Ratio),
+            ],
             View::Prices => &[
                 ("median", Price),
                 ("lowest", Price),
                 ("highest", Price),
                 ("compliance", Ratio),
+                ("compliance_at_least", Ratio),
             ],
             View::Execution => &[
                 ("score", Mean),
@@ -122,6 +147,8 @@ impl View {
                 ("not_possible", Ratio),
                 ("wrong", Ratio),
                 ("score_at_least", Mean),
+                ("planogram_at_least", Ratio),
+                ("displays_at_least", Ratio),
             ],
             View::Accuracy => &[
                 ("accuracy", Ratio),
@@ -133,8 +160,8 @@ impl View {
     }
 }
 
-/// For each group, a sum for each figure of the view. Then each [bound](View::bounds) has one for what is open, and
-/// [`View::Share`] one for the target.
+/// For each group, a sum for each figure of the view. Then each [bound](View::bounds) has one with what is open and
+/// what rests on the rep's word, and [`View::Share`] one for the target.
 pub(crate) struct Groups {
     /// Where each group's sums begin.
     pub starts: ByKey<usize>,

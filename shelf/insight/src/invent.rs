@@ -169,8 +169,20 @@ impl Market {
         );
         to.row(
             Table::Displays,
-            &[Text(""), Cell::of(2u32), Cell::of(displays), Cell::of(true)],
+            &[
+                Text(CATEGORIES[0].1[0]),
+                Cell::of(2u32),
+                Cell::of(displays),
+                Cell::of(true),
+                Cell::of(true),
+            ],
         );
+        if visit.habit(1_006) < 30 {
+            to.row(
+                Table::Displays,
+                &[Text(CATEGORIES[0].1[1]), Cell::of(0u32), Cell::of(1u32)],
+            );
+        }
         for (at, (category, brands)) in CATEGORIES.into_iter().enumerate() {
             let is_photographed = visit.dice(1_010 + at as u32) >= 3;
             let facings = [0, 1, 2].map(|brand| {

@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use jiff::ToSpan as _;
 use jiff::civil::Date;
+use rebound_shelf::visit::SceneKind;
 use serde::de::IntoDeserializer as _;
 use serde::de::value::Error as NameError;
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,8 @@ pub enum View {
     Repeated,
     /// How often is recognition right?
     Accuracy,
+    /// Are the agreed displays and promotional material there, and whose others are?
+    Displays,
 }
 
 /// The time that one row covers.
@@ -86,6 +89,8 @@ pub enum Dimension {
     Task,
     Currency,
     Scene,
+    Kind,
+    Material,
     /// Queries only filter by it.
     #[serde(skip)]
     Own,
@@ -98,7 +103,7 @@ impl Dimension {
     pub fn name(self) -> &'static str {
         [
             "region", "chain", "channel", "store", "rep", "visit", "day", "category", "brand", "product",
-            "task", "currency", "scene", "own",
+            "task", "currency", "scene", "kind", "material", "own",
         ][self as usize]
     }
 
@@ -140,7 +145,8 @@ pub struct Query {
     /// A day of the last period; by default the newest day with facts.
     #[param(value_type = Option<String>, format = Date)]
     pub to: Option<Date>,
-    /// Up to three of region, chain, channel, store, rep, visit, day, category, brand, product, task and scene, with commas.
+    /// Up to three of region, chain, channel, store, rep, visit, day, category, brand, product, task, scene, kind and
+    /// material, with commas.
     pub by: Option<String>,
     /// Only stores of this sales region.
     pub region: Option<String>,
@@ -162,9 +168,15 @@ pub struct Query {
     pub task: Option<String>,
     /// Only this currency, in `prices`.
     pub currency: Option<String>,
-    /// Only this scene, in `share`: main, display or cooler.
+    /// Only this scene, in `share`: main, display or cooler. Displays count only if the query names scenes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scene: Option<String>,
+    /// Only this kind, in `displays`: `display`, or a kind of promotional material.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// Only this promotional material, in `displays`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub material: Option<String>,
     /// False leaves out `changes` and `same_stores`, which is quicker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compare: Option<bool>,
@@ -263,6 +275,8 @@ impl Plan {
             (Dimension::Task, query.task),
             (Dimension::Currency, query.currency),
             (Dimension::Scene, query.scene),
+            (Dimension::Kind, query.kind),
+            (Dimension::Material, query.material),
             (Dimension::Own, query.own.map(|own| own.to_string())),
         ];
         let mut plan = Plan {
@@ -291,6 +305,19 @@ impl Plan {
         if plan.uses(Dimension::Scene) && view != View::Share {
             return invalid("scene", "only the view share has scenes");
         }
+        let (foreign, why) = match view {
+            View::Displays => (
+                [Dimension::Category, Dimension::Product],
+                "displays have only brands, kinds and materials",
+            ),
+            _ => (
+                [Dimension::Kind, Dimension::Material],
+                "only the view displays has kinds and materials",
+            ),
+        };
+        if let Some(by) = foreign.into_iter().find(|by| plan.uses(*by)) {
+            return invalid(by.name(), why);
+        }
         let whose = [Dimension::Brand, Dimension::Product, Dimension::Own];
         if view == View::Share && !whose.into_iter().any(|by| plan.uses(by)) {
             plan.filters.push((Dimension::Own, true.to_string()));
@@ -308,6 +335,11 @@ impl Plan {
 
     pub fn uses(&self, dimension: Dimension) -> bool {
         self.dimensions().any(|used| used == dimension)
+    }
+
+    /// Displays are no part of the share of shelf. They count only if the query tells scenes apart.
+    pub fn counts(&self, scene: SceneKind) -> bool {
+        scene != SceneKind::Display || self.uses(Dimension::Scene)
     }
 
     pub fn level(&self) -> Level {

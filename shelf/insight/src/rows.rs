@@ -36,10 +36,11 @@ impl Dictionary {
 pub(crate) struct Dictionaries(pub [Dictionary; Dimension::COUNT]);
 
 impl Default for Dictionaries {
-    /// Code 0 is the unknown store, and a scene's code is its number.
+    /// Code 0 is the unknown store or no material, and a scene's code is its number.
     fn default() -> Dictionaries {
         let mut all = Dictionaries(Default::default());
         all.0[Dimension::Store as usize].code("");
+        all.0[Dimension::Material as usize].code("");
         for scene in SCENES {
             all.0[Dimension::Scene as usize].code(scene.name());
         }

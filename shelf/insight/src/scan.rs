@@ -26,7 +26,7 @@ use views::Fallback;
 
 /// Most groups in all periods of a scan. Each takes 100 to 200 bytes.
 const GROUPS_MAX: usize = 1_000_000;
-/// Most [`Fallback`]s of one period. Each takes 16 bytes.
+/// Most [`Fallback`]s of one period. Each takes 20 bytes.
 const FALLBACKS_MAX: usize = 20_000_000;
 /// The scenes in the order of their codes.
 pub(crate) const SCENES: [SceneKind; 4] = [
@@ -50,8 +50,8 @@ pub struct Scan {
     pub(crate) level: Level,
     pub(crate) dictionaries: Dictionaries,
     pub(crate) groups: Groups,
-    /// For [`View::Share`], all facings of a group's shelves, by [`Scan::shelves_of`].
-    pub(crate) facings: ByKey<u64>,
+    /// All facings or displays on a group's shelves, and the number of these shelves. The key is [`Scan::shelves_of`].
+    pub(crate) wholes: ByKey<[u64; 2]>,
     /// The dimensions of visits, those of their sections in [`View::Share`], and those of their rows.
     of_visits: Selection,
     of_sections: Selection,
@@ -159,7 +159,7 @@ impl Scan {
             of_visits,
             of_rows,
             groups: Groups::new(view),
-            facings: ByKey::default(),
+            wholes: ByKey::default(),
             marks: Vec::new(),
             other_marks: None,
             fallbacks: Vec::new(),
@@ -230,6 +230,7 @@ impl Scan {
                 _ if other.is_some_and(|other| !other.is_visited) => {}
                 View::Accuracy => {}
                 View::Share => self.add_shares(visit),
+                View::Displays => self.add_displays(visit),
                 View::Prices => self.add_prices(visit),
                 View::Execution => self.add_execution(visit),
                 View::Distribution | View::Availability | View::Gaps | View::Repeated => {
@@ -273,6 +274,7 @@ impl Scan {
         match self.plan.view {
             View::Share if self.level != Level::Products => Table::Shares,
             View::Execution => Table::Actions,
+            View::Displays => Table::Displays,
             _ => Table::Products,
         }
     }
@@ -282,30 +284,32 @@ impl Scan {
         let (once_by, numbers): (_, &[&str]) = match view {
             View::Share => (
                 Dimension::Category,
-                &["own", "facings", "target", "display_facings", "cooler_facings"],
+                &[
+                    "own",
+                    "facings",
+                    "target",
+                    "display_facings",
+                    "cooler_facings",
+                    "doubtful",
+                ],
             ),
             View::Prices => (
                 Dimension::Product,
-                &["price", "agreed_price", "price_ok", "offer"],
+                &["price", "agreed_price", "price_ok", "offer", "price_unread"],
             ),
             View::Execution => (Dimension::Product, &["answer"]),
-            _ => (Dimension::Product, &["own", "must_stock", "status", "in_doubt"]),
+            View::Displays => (Dimension::Brand, &["agreed", "found", "checked", "on_word"]),
+            _ => (
+                Dimension::Product,
+                &["own", "must_stock", "status", "in_doubt", "on_word"],
+            ),
         };
-        let figures = [
-            "score",
-            "facings_as_planned",
-            "facings_planned",
-            "displays_found",
-            "displays_agreed",
-            "score_at_least",
-            "unanswered",
-            "spot_check",
-        ];
-        let figures = if view == View::Execution {
-            &figures[..]
-        } else {
-            &[]
+        let figures: &[&str] = match view {
+            View::Execution => &views::EXECUTION_COLUMNS,
+            View::Displays => &["spot_check"],
+            _ => &[],
         };
+        let also_by = (view == View::Displays).then_some(Dimension::Material);
         let words = &mut self.dictionaries;
         Ok(Loaded {
             visits: words.load(
@@ -314,13 +318,18 @@ impl Scan {
                 self.of_visits.dimensions().chain([Dimension::Store]),
                 figures,
             )?,
-            rows: words.load(file, table, self.of_rows.dimensions().chain([once_by]), numbers)?,
+            rows: words.load(
+                file,
+                table,
+                self.of_rows.dimensions().chain([once_by]).chain(also_by),
+                numbers,
+            )?,
             sections: match view {
                 View::Share => words.load(
                     file,
                     Table::Shares,
                     [once_by, Dimension::Scene].into_iter(),
-                    &["category_facings", "uncertain"],
+                    &["category_facings", "uncertain", "series"],
                 )?,
                 _ => Rows::default(),
             },
@@ -333,7 +342,12 @@ impl Scan {
         Some(self.groups.start(self.of_rows.key(visit?, rows, row)?))
     }
 
-    /// The key under which [`Scan::facings`] has the denominator of a group.
+    pub(crate) fn add_whole(&mut self, key: Key, [things, shelves]: [u64; 2]) {
+        let whole = self.wholes.entry(key).or_default();
+        *whole = [whole[0] + things, whole[1] + shelves];
+    }
+
+    /// The key under which [`Scan::wholes`] has the denominator of a group.
     pub(crate) fn shelves_of(&self, mut key: Key) -> Key {
         for (code, by) in key.codes.iter_mut().zip(&self.plan.by) {
             if !by.is_of_shelf() {

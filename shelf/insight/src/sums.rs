@@ -3,6 +3,7 @@
 //! A scan decides which visit counts before it groups and filters. So a query with fewer dimensions can add up these
 //! groups, and gets exactly what the days would give. Nothing here knows the figures of a view.
 
+use rebound_shelf::visit::SceneKind;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -12,12 +13,14 @@ use crate::file::{pack, unpack};
 use crate::groups::{Codes, Key, Sum};
 use crate::lists::Span;
 use crate::prices::{COUNTS_MAX, Count};
-use crate::query::Dimension::{Brand, Category, Chain, Channel, Currency, Own, Product, Region, Scene, Task};
+use crate::query::Dimension::{
+    Brand, Category, Chain, Channel, Currency, Kind, Material, Own, Product, Region, Scene, Task,
+};
 use crate::query::{Dimension, Level, Plan, View};
 use crate::scan::Scan;
 
 /// Raise it when the same facts give other sums. A new figure or cut needs no new version.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 /// Most groups in one file of sums.
 const GROUPS_MAX: usize = 200_000;
 
@@ -53,6 +56,10 @@ pub(crate) const CUTS: &[Cut] = &[
         &[Task, Region, Chain, Channel, Own, Category, Brand],
     ),
     Cut(View::Execution, &[Task, Region, Own, Category, Brand, Product]),
+    Cut(
+        View::Displays,
+        &[Region, Chain, Channel, Own, Brand, Kind, Material],
+    ),
 ];
 
 /// Describes how this build makes sums. It uses no others.
@@ -94,7 +101,7 @@ struct Sums {
     /// In the order of their sums.
     groups: Vec<(Pass, Codes)>,
     sums: Vec<Sum>,
-    facings: Vec<((Pass, Codes), u64)>,
+    wholes: Vec<((Pass, Codes), [u64; 2])>,
     prices: Vec<Count>,
 }
 
@@ -127,18 +134,14 @@ impl Scan {
         for (key, at) in &self.groups.starts {
             groups[at / self.groups.width] = (key.pass, key.codes);
         }
-        let mut facings = Vec::from_iter(
-            self.facings
-                .iter()
-                .map(|(key, all)| ((key.pass, key.codes), *all)),
-        );
-        facings.sort_unstable();
+        let mut wholes = Vec::from_iter(self.wholes.iter().map(|(key, all)| ((key.pass, key.codes), *all)));
+        wholes.sort_unstable();
         let block = pack(&Sums {
             cut,
             words: words.collect(),
             groups,
             sums: self.groups.sums,
-            facings,
+            wholes,
             prices: self.prices.take(),
         })?;
         Ok(Some([&seal(span, &block)[..], &block].concat()))
@@ -162,7 +165,12 @@ impl Scan {
         let (period, width) = (self.go_to(span.first, pass), self.groups.width);
         let before = self.plan.before(period);
         let translations = self.translations(CUTS[stored.cut].1, stored.words);
+        let scene_at = CUTS[stored.cut].1.iter().position(|by| *by == Scene);
+        let scene_at = scene_at.filter(|_| !self.plan.counts(SceneKind::Display));
         let key = |(pass, from): (Pass, Codes), is_shelf: bool| {
+            if scene_at.is_some_and(|at| from[at] == SceneKind::Display as u32) {
+                return None;
+            }
             let mut codes = Codes::default();
             for one in translations
                 .iter()
@@ -191,9 +199,9 @@ impl Scan {
                 self.prices.add(start, price, times);
             }
         }
-        for (codes, all) in stored.facings {
+        for (codes, all) in stored.wholes {
             if let Some(key) = key(codes, true) {
-                *self.facings.entry(key).or_default() += all;
+                self.add_whole(key, all);
             }
         }
         self.check_size().map(|()| true)

@@ -39,10 +39,10 @@ pub(crate) const VERDICTS: [u64; 3] = [5, 6, 7];
 
 /// What a cell of text means. Files from before scenes have only main shelves.
 pub(crate) fn meaning<'a>(column: &str, word: &'a str) -> &'a str {
-    if word.is_empty() && column == "scene" {
-        SceneKind::Main.name()
-    } else {
-        word
+    match (column, word) {
+        ("scene", "") => SceneKind::Main.name(),
+        ("kind", "") => "display",
+        _ => word,
     }
 }
 
@@ -55,7 +55,7 @@ pub enum Table {
     Products,
     /// The facings of each brand in each category and scene. The rows of such a section are adjacent.
     Shares,
-    /// The displays of each brand.
+    /// The displays of each brand, and each promotional material.
     Displays,
     /// Each action, with the rep's answer.
     Actions,
@@ -103,6 +103,12 @@ impl Table {
                 ("unanswered", MaybeCount),
                 ("score_at_least", Scaled(WHOLE)),
                 ("spot_check", Flag),
+                ("products_on_word", MaybeCount),
+                ("score_on_photos", Scaled(WHOLE)),
+                ("facings_open", MaybeCount),
+                ("displays_due", MaybeCount),
+                ("displays_open", MaybeCount),
+                ("displays_on_word", MaybeCount),
             ],
             Table::Products => &[
                 ("product", Text),
@@ -121,6 +127,8 @@ impl Table {
                 ("in_doubt", Flag),
                 ("display_facings", Count),
                 ("cooler_facings", Count),
+                ("on_word", Flag),
+                ("price_unread", Flag),
             ],
             Table::Shares => &[
                 ("category", Text),
@@ -131,12 +139,18 @@ impl Table {
                 ("target", Scaled(WHOLE)),
                 ("uncertain", Flag),
                 ("scene", Text),
+                ("doubtful", MaybeCount),
+                ("series", Count),
             ],
             Table::Displays => &[
                 ("brand", Text),
                 ("agreed", Count),
                 ("found", Count),
                 ("checked", Flag),
+                ("own", Flag),
+                ("kind", Text),
+                ("material", Text),
+                ("on_word", Count),
             ],
             Table::Actions => &[
                 ("product", Text),

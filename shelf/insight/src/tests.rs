@@ -175,7 +175,7 @@ fn exports_keep_formulas_as_text() {
     let lines = String::from_utf8(export::csv_lines(MONDAY, &day, Table::Products).unwrap()).unwrap();
     assert_eq!(
         lines,
-        "2026-11-02,a,'@1,tea,'=1+1,Ours,Tea,true,true,present,1,,,,,,false,0,0\n"
+        "2026-11-02,a,'@1,tea,'=1+1,Ours,Tea,true,true,present,1,,,,,,false,0,0,false,false\n"
     );
     for table in Table::ALL {
         assert!(export::parquet(&day, table).unwrap().ends_with(b"PAR1"));
@@ -186,7 +186,7 @@ fn exports_keep_formulas_as_text() {
     assert!(
         String::from_utf8(csv)
             .unwrap()
-            .ends_with("2026-11-02,tea,'=1+1,1,1,1,,,1,1,1,,,1,1,1,,,1,1,1,,,,,,,0,,0,\n")
+            .ends_with("2026-11-02,tea,'=1+1,1,1,1,,,1,1,1,,,1,1,1,,,1,1,1,,,,,,,0,,0,,0,0\n")
     );
 }
 

@@ -20,11 +20,12 @@ pub fn limit(catalogue: &Catalogue, found: &mut FoundPictures) {
     let wanted: BTreeSet<&String> = rules.chain(places.map(|place| &place.sku)).collect();
     let mut wishes = Vec::new();
     let mut granted = BTreeMap::new();
-    for product in &catalogue.products {
-        let count = found.pictures.get(&product.sku).map_or(0, Vec::len);
-        let more = product.pictures.len()..count.min(OF_PRODUCT_MAX);
-        wishes.extend(more.map(|at| (at, !wanted.contains(&product.sku), !product.own, &product.sku)));
-        granted.insert(&product.sku, product.pictures.len());
+    for (sku, pictures) in catalogue.pictures() {
+        let count = found.pictures.get(sku).map_or(0, Vec::len);
+        let is_foreign = catalogue.product(sku).is_some_and(|product| !product.own);
+        let more = pictures.len()..count.min(OF_PRODUCT_MAX);
+        wishes.extend(more.map(|at| (at, !wanted.contains(sku), is_foreign, sku)));
+        granted.insert(sku, pictures.len());
     }
     wishes.sort_unstable();
     wishes.truncate(PICTURES_MAX.saturating_sub(catalogue.picture_count()));

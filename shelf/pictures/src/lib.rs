@@ -29,7 +29,7 @@ mod store;
 pub use alike::{Signature, note_alike};
 pub use find::{FoundPictures, Source, find, find_uploaded};
 pub use load::{Downloader, read};
-pub use prepare::{crop, decode, jpeg, prepare, shrink, upright};
+pub use prepare::{crop, decode, jpeg, memory, prepare, preview, shrink, upright};
 pub use rebound_jpeg::Upright;
 pub use store::FileStore;
 
@@ -151,16 +151,16 @@ async fn add_found<S: FileStore>(
     let bar = progress(sources.len() as u64);
     let (prepared, new) = store(sources, files, is_dry, bar).await?;
     let mut problems = found.problems;
-    for product in &mut catalogue.products {
-        let Some(sources) = found.pictures.get(&product.sku) else {
+    for (sku, pictures) in catalogue.pictures_mut() {
+        let Some(sources) = found.pictures.get(sku) else {
             continue;
         };
         let digests = sources.iter().map(|source| {
             let one = prepared[source].as_ref();
-            let one = one.inspect_err(|why| problems.push(source.problem(&product.sku, &why.0)));
+            let one = one.inspect_err(|why| problems.push(source.problem(sku, &why.0)));
             one.ok().map(|one| one.digest.clone())
         });
-        product.pictures = budget::replace(&product.pictures, digests.collect());
+        *pictures = budget::replace(pictures, digests.collect());
     }
     problems.sort();
     let usable: Vec<Prepared> = prepared.into_values().flatten().collect();

@@ -22,6 +22,7 @@ const UNCHANGED_BYTES_MAX: usize = 256 << 10;
 const DECODER_BYTES_MAX: u64 = 32 << 20;
 /// Quality of the JPEGs that we write, from 1 to 100.
 const QUALITY: u8 = 90;
+const PREVIEW_QUALITY: u8 = 70;
 
 /// The bytes to store for a pack shot, and its pixels. The same input gives the same bytes.
 ///
@@ -76,6 +77,17 @@ pub fn crop(photo: &[u8], area: [i32; 4]) -> Result<Vec<u8>, Unusable> {
     Ok(jpeg(&shrink(part.into_rgb8(), SIDE_MAX)))
 }
 
+/// A JPEG of the upright photo for a screen. Neither side has more than `side` pixels.
+///
+/// # Errors
+///
+/// Those of [`decode`].
+pub fn preview(photo: &[u8], side: u32) -> Result<Vec<u8>, Unusable> {
+    let image = DynamicImage::from(decode(photo)?);
+    let side = side.min(image.width().max(image.height()));
+    Ok(encode(&image.thumbnail(side, side).into_rgb8(), PREVIEW_QUALITY))
+}
+
 /// Scales a picture down until neither side has more than `side` pixels.
 pub fn shrink(image: RgbImage, side: u32) -> RgbImage {
     if image.width().max(image.height()) <= side {
@@ -88,8 +100,12 @@ pub fn shrink(image: RgbImage, side: u32) -> RgbImage {
 
 /// Encodes a picture whose sides have 1 to 65 535 pixels.
 pub fn jpeg(image: &RgbImage) -> Vec<u8> {
+    encode(image, QUALITY)
+}
+
+fn encode(image: &RgbImage, quality: u8) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let written = JpegEncoder::new_with_quality(&mut bytes, QUALITY).encode_image(image);
+    let written = JpegEncoder::new_with_quality(&mut bytes, quality).encode_image(image);
     written.expect("the sides fit a JPEG, and writing to memory does not fail");
     bytes
 }

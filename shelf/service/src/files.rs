@@ -197,7 +197,7 @@ async fn check_file(service: &ShelfService, call: &CallContext, digest: &str) ->
         .catalogues
         .index(call.environment(), newest.unwrap_or(0))
         .await?;
-    let mut pictures = index.catalogue().products.iter().flat_map(|one| &one.pictures);
+    let mut pictures = index.catalogue().pictures().flat_map(|(_, pictures)| pictures);
     if !pictures.any(|picture| picture == digest) {
         let what = format!("picture {digest} in the catalogue");
         return Err(CommandError::Missing { what }.into());

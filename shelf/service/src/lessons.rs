@@ -116,7 +116,8 @@ pub async fn teach(
     let lessons = said.lessons();
     let ids: BTreeSet<String> = lessons.iter().map(|one| &one.id).chain(undone).cloned().collect();
     let approved = lessons.iter().filter(|one| one.approved_by.is_some()).cloned();
-    let (mut denials, named): (Vec<_>, Vec<_>) = approved.partition(|one| one.label == Label::NotHere);
+    let (mut denials, named): (Vec<_>, Vec<_>) =
+        approved.partition(|lesson| matches!(lesson.label, Label::NotHere | Label::OtherCategory));
     if !(named.is_empty() && undone.is_empty()) {
         let new = pictures(documents, by, &named).await?;
         let was_taught = |picture: &Learnt| {

@@ -207,9 +207,9 @@ impl Pictures {
     pub async fn used(&self, environment: &str) -> Result<Vec<Picture>, NodeError> {
         let catalogue = self.catalogues.open(environment, 0).await?.unwrap_or_default();
         let learnt = with_problems(&catalogue, self.all_learnt(environment).await?);
-        let pack_shots = catalogue.products.iter().flat_map(|product| {
-            product.pictures.iter().map(|digest| Picture {
-                sku: product.sku.clone(),
+        let pack_shots = catalogue.pictures().flat_map(|(sku, pictures)| {
+            pictures.iter().map(|digest| Picture {
+                sku: sku.clone(),
                 source: Source::PackShot(digest.clone()),
             })
         });

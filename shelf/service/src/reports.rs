@@ -48,6 +48,7 @@ struct MadeFrom {
     catalogue: u64,
     /// The sum of the revisions of both lists of answers. Only older servers read it.
     answers: u64,
+    #[serde(flatten, skip_deserializing)]
     findings: Option<Findings>,
 }
 

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use rebound_core::command::{Finish, Part};
 use rebound_core::limits::LIST_MAX;
-use rebound_core::query::{GetDocument, GetUpload, ListReports, ListRevisions};
+use rebound_core::query::{GetDocument, GetRolls, GetUpload, ListReports, ListRevisions};
 use rebound_core::reply::CommandError;
 use rebound_core::state::Document;
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Time;
+use rebound_core::version::WHOLE_SHELF;
 use rebound_memory::{Lease, Refusal};
 use rebound_proto::v1;
+use rebound_service::DEFAULT_ENVIRONMENT;
 use rebound_service::authz::{OPERATE, READ, READ_REPORT, READ_VISIT, SUBMIT, VISIT, allow};
 use rebound_service::backend::{Consistency, NodeError};
 use rebound_service::documents::unless_damaged;
@@ -97,6 +99,19 @@ async fn write_catalogue(
     let is_last = request.last;
     if is_last {
         let (catalogue, _lease) = check_catalogue(service, call, &request).await?;
+        // An older leader would not know that the pictures of materials are in use, and delete them.
+        if !catalogue.material_pictures.is_empty()
+            && service
+                .documents
+                .read(DEFAULT_ENVIRONMENT, GetRolls)
+                .await?
+                .version
+                < WHOLE_SHELF
+        {
+            let why =
+                format!("promotional material needs cluster version {WHOLE_SHELF}; finalize the upgrade");
+            return Err(ApiError::invalid("version", why));
+        }
         if let Some(revision) = keep_pack_shots(service, call, &request, catalogue).await? {
             let upload = request.upload;
             return Ok(v1::WriteCatalogueReply { upload, revision });

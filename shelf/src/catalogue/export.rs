@@ -77,11 +77,13 @@ pub fn files(catalogue: &Catalogue) -> Vec<File> {
     });
     let displays = catalogue.displays.iter();
     let displays = displays.map(|one| {
-        rule(
+        let mut row = rule(
             &one.scope,
             [one.brand.clone(), one.displays.to_string()],
             one.period,
-        )
+        );
+        row.extend([one.material.clone(), one.kind.clone()]);
+        row
     });
     let of_rule = |own: &[Field]| [&SCOPE_FIELDS, own, &[From, To]].concat();
     vec![
@@ -131,7 +133,11 @@ pub fn files(catalogue: &Catalogue) -> Vec<File> {
             places,
         ),
         file("targets.csv", &[Category, Brand, FacingShare, Weight], targets),
-        file("displays.csv", &of_rule(&[Brand, Displays]), displays),
+        file(
+            "displays.csv",
+            &[of_rule(&[Brand, Displays]), vec![Material, MaterialKind]].concat(),
+            displays,
+        ),
     ]
 }
 

@@ -40,7 +40,7 @@ compared!(MustStock: MinFacings = min_facings, Priority = priority, From = perio
 compared!(PriceRule: Price = price, Tolerance = tolerance, Currency = currency, From = period.from,
     To = period.to);
 compared!(Target: FacingShare = facing_share, Weight = weight);
-compared!(DisplayRule: Displays = displays, From = period.from, To = period.to);
+compared!(DisplayRule: Brand = brand, Displays = displays, MaterialKind = kind, From = period.from, To = period.to);
 compared!(Place: Bay = bay, Shelf = shelf, Position = position, Sku = sku, Facings = facings);
 
 impl Compared for Planogram {

@@ -50,6 +50,7 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
         planograms,
         targets,
         displays,
+        material_pictures: _,
         alike: _,
     } = catalogue;
     let is_missing = |sku: &&str| catalogue.product(sku).is_none();

@@ -226,10 +226,15 @@ impl Entry for PriceRule {
 impl Entry for DisplayRule {
     type Key = RuleKey;
     fn key(&self) -> RuleKey {
-        rule_key(&self.scope, &self.brand, self.period)
+        let subject = if self.material.is_empty() {
+            self.brand.clone()
+        } else {
+            self.picture_key()
+        };
+        rule_key(&self.scope, &subject, self.period)
     }
     fn label(&self) -> &str {
-        let names = [&self.brand, self.scope.name()];
+        let names = [&self.material, &self.brand, self.scope.name()];
         names
             .into_iter()
             .find(|name| !name.is_empty())

@@ -417,12 +417,31 @@ fn target(cells: &Cells<'_>, facing_share: u32) -> Result<Target, FileError> {
     })
 }
 
-fn displays(cells: &Cells<'_>) -> Result<DisplayRule, FileError> {
-    cells.needed(Field::Displays)?;
+pub(super) fn displays(cells: &Cells<'_>) -> Result<DisplayRule, FileError> {
+    let material = cells.text(Field::Material)?;
+    let has_count = cells.columns.has(&[Field::Displays]) || !cells.columns.has(&[Field::Material]);
+    if material.is_empty() {
+        cells.needed(if has_count {
+            Field::Displays
+        } else {
+            Field::Material
+        })?;
+    }
+    let is_single = !material.is_empty() && cells.text(Field::Displays)?.is_empty();
     Ok(DisplayRule {
         scope: Scope::AllStores,
         brand: cells.text(Field::Brand)?,
-        displays: cells.count(Field::Displays, 0)?,
+        displays: if is_single {
+            1
+        } else {
+            cells.count(Field::Displays, 0)?
+        },
         period: cells.period()?,
+        kind: if material.is_empty() {
+            String::new()
+        } else {
+            cells.text(Field::MaterialKind)?.to_lowercase()
+        },
+        material,
     })
 }

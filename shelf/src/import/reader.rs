@@ -18,7 +18,7 @@ use super::table::Table;
 use super::vocabulary::{BOTTOM, has_word};
 use super::words::{Field, Kind, SCOPE_FIELDS};
 use super::{ColumnReport, File, Import, Notes, Options, TableReport, Warning, psa, scope};
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, DisplayRule};
 
 /// A table with fewer known columns gets no advice on which column it lacks.
 const KNOWN_LEAST: usize = 2;
@@ -118,10 +118,14 @@ pub fn read(old: &Catalogue, files: &[File], options: Options) -> Result<Import,
     let mut import = reader.finish()?;
     let numbers = Numbers::of_products(products.iter());
     import.pictures.retain_mut(|named| {
-        numbers
-            .find(&named.sku)
-            .map(|sku| sku.clone_into(&mut named.sku))
-            .is_some()
+        named
+            .sku
+            .strip_prefix(DisplayRule::MATERIAL)
+            .is_some_and(|name| !name.is_empty())
+            || numbers
+                .find(&named.sku)
+                .map(|sku| sku.clone_into(&mut named.sku))
+                .is_some()
     });
     (import.lists.products, import.lists.stores) = (products, stores);
     Ok(import)

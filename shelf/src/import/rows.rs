@@ -198,8 +198,12 @@ impl Rows<'_> {
         };
         for picture in pictures::in_row(cells) {
             rebound_memory::checkpoint();
+            let sku = match cells.columns.kind {
+                Kind::Displays => super::lists::displays(cells)?.picture_key(),
+                _ => cells.product()?,
+            };
             self.import.pictures.push(Named {
-                sku: cells.product()?,
+                sku,
                 list: self.table.sheet.file.clone(),
                 picture: picture.to_owned(),
             });

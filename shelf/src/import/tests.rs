@@ -172,6 +172,7 @@ fn displays_are_read_in_four_languages_and_from_a_workbook() {
             from: Some(jiff::civil::date(2026, 3, 1)),
             to: Some(jiff::civil::date(2026, 3, 31)),
         },
+        ..DisplayRule::default()
     };
     let row = ["Acme", "Kölln", "2", "2026-03-01", "2026-03-31"];
     let english = ["chain", "brand", "displays", "from", "to"];

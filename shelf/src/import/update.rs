@@ -13,7 +13,7 @@ use crate::catalogue::{Catalogue, DisplayRule, MustStock, Planogram, PriceRule, 
 impl Catalogue {
     /// Returns this catalogue with the imported lists in place of its own. Lists that were not imported stay, but take
     /// the new lists' spelling of names and numbers. Imported planograms are added to the existing ones. Stores keep
-    /// their planograms, unless a file says which stores use which. Products keep their pictures.
+    /// their planograms, unless a file says which stores use which. Products and materials keep their pictures.
     ///
     /// The warnings name probable mistakes in the new catalogue, mostly references to things that it lacks.
     #[must_use]
@@ -28,8 +28,18 @@ impl Catalogue {
             planograms: self.planograms.clone(),
             targets: new_or_copy(is_new(Kind::Targets), lists.targets, &self.targets),
             displays: new_or_copy(is_new(Kind::Displays), lists.displays, &self.displays),
+            material_pictures: BTreeMap::new(),
             alike: self.alike.clone(),
         };
+        for key in new
+            .displays
+            .iter()
+            .filter(|rule| !rule.material.is_empty())
+            .map(DisplayRule::picture_key)
+        {
+            let pictures = self.material_pictures.get(&key).cloned();
+            new.material_pictures.insert(key, pictures.unwrap_or_default());
+        }
         if is_new(Kind::Products) {
             pictures::keep(&mut new.products, self);
         }
@@ -145,7 +155,7 @@ impl Catalogue {
             Kind::Prices => self.prices.clear(),
             Kind::Planograms => self.remove_planograms(|_| true),
             Kind::Targets => self.targets.clear(),
-            Kind::Displays => self.displays.clear(),
+            Kind::Displays => (self.displays, self.material_pictures) = Default::default(),
         }
     }
 

@@ -83,6 +83,8 @@ pub enum Field {
     FacingShare,
     Weight,
     Displays,
+    Material,
+    MaterialKind,
 }
 
 /// The fields that name a product.
@@ -171,6 +173,8 @@ impl Field {
             Field::FacingShare => "facing_share",
             Field::Weight => "weight",
             Field::Displays => "displays",
+            Field::Material => "pos_material",
+            Field::MaterialKind => "kind",
         }
     }
 }
@@ -193,12 +197,13 @@ pub struct Plan {
 
 /// Rules that identify a table's kind. Each rule lists groups of fields, and matches if the table has a column from
 /// every group. The first matching rule wins.
-pub const SIGNS: [(Kind, &[&[Field]]); 16] = {
+pub const SIGNS: [(Kind, &[&[Field]]); 18] = {
     use Field::*;
     const PRODUCT: &[Field] = &PRODUCT_FIELDS;
     const SCOPE: &[Field] = &SCOPE_FIELDS;
     const PRICE: &[Field] = &[Price, MinPrice, MaxPrice];
     [
+        (Kind::Displays, &[&[Material], &[MaterialKind]]),
         (Kind::Targets, &[&[FacingShare], &[Brand, Category]]),
         (
             Kind::Planograms,
@@ -217,6 +222,7 @@ pub const SIGNS: [(Kind, &[&[Field]]); 16] = {
         ),
         (Kind::Prices, &[PRODUCT, PRICE]),
         (Kind::MustStock, &[PRODUCT, &[StoreGroup]]),
+        (Kind::Displays, &[&[Material], &[Brand, From, To]]),
         // A table with both store names and display counts is a table of displays only if it also has a column for
         // brand or period. Otherwise the next rule makes it a list of stores.
         (Kind::Displays, &[&[Displays], SCOPE, &[Brand, From, To]]),
@@ -439,9 +445,18 @@ pub const PLANS: [Plan; 7] = [
                     "display zweitplatzierungen zweitplatzierung presentoir plv expositor exhibidores",
                 ],
             ),
+            (
+                Field::Material,
+                &["posmaterial posm promotionalmaterial promomaterial werbemittel"],
+            ),
+            (
+                Field::MaterialKind,
+                &["kind posmtype werbemittelart werbemitteltyp"],
+            ),
+            (Field::Picture, &[PICTURE]),
             (Field::From, &[FROM]),
             (Field::To, &[TO]),
         ],
-        needed: &[&[Field::Displays]],
+        needed: &[&[Field::Displays, Field::Material]],
     },
 ];

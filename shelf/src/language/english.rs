@@ -1,6 +1,6 @@
 //! English.
 
-use crate::report::{Cause, Problem, ShareKind, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
+use crate::report::{Cause, Problem, ShareKind, Subject, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
 use crate::shelf::Fault;
 use crate::visit::Verdict;
 
@@ -30,6 +30,7 @@ pub static TEXTS: Texts = Texts {
         let start = if has_family { "Which size? " } else { "" };
         format!("{start}Is {name} here?")
     },
+    request,
     warning: |problem| {
         match problem {
         Problem::TooFewRecognised { photos, named, found } => {
@@ -92,7 +93,7 @@ pub static TEXTS: Texts = Texts {
     why_no_displays: |why| match why {
         WhyNoDisplays::PhotosMissing => "Photos are still missing",
         WhyNoDisplays::RetakeNeeded => "May be on a photo to take again",
-        WhyNoDisplays::NotSought => "Not looked for on all photos",
+        WhyNoDisplays::NotSought => "Not recognised on any photo",
         WhyNoDisplays::BrandNotRead => "The brand of a display could not be read",
         WhyNoDisplays::NoneAgreed => "None were agreed",
     },
@@ -101,6 +102,7 @@ pub static TEXTS: Texts = Texts {
     actions: "To do",
     questions: "Questions",
     retakes: "Photos to take again",
+    requests: "Photos to add",
     figures: "Key figures",
     shares: "Share of shelf, unchecked",
     prices: "Prices",
@@ -116,6 +118,8 @@ pub static TEXTS: Texts = Texts {
     shares_uncertain: "Shares are uncertain: some photos may show the same facings, or many packs have no sure brand.",
     in_doubt: "in doubt",
     stock_words: ["found", "missing", "open", "of"],
+    on_word: "on the rep's word",
+    on_photos: "by photos alone",
     at_least: "at least",
     offer: "offer",
     not_main_shelf: "These photos show less than half of a shelf that an earlier visit saw, so they do not replace it. If it is the whole shelf, add a photo as “main shelf”.",
@@ -157,3 +161,39 @@ pub static TEXTS: Texts = Texts {
         Verdict::No => "No, it is not here",
     },
 };
+
+fn request(subject: &Subject) -> String {
+    match subject {
+        Subject::Shelf {
+            category,
+            seen,
+            bays,
+            brands,
+            ..
+        } => {
+            let part = if *seen == 0 {
+                "only a part of the shelf".to_owned()
+            } else {
+                format!("about {seen} of {bays} bays")
+            };
+            let category = if category.is_empty() {
+                String::new()
+            } else {
+                format!(" ({category})")
+            };
+            let brands = if brands.is_empty() {
+                String::new()
+            } else {
+                format!(", with {}", brands.join(", "))
+            };
+            format!(
+                "The photos show {part}{category}. Photograph the rest{brands}, or say that the shelf was rebuilt."
+            )
+        }
+        Subject::Display { material, .. } if !material.is_empty() => {
+            format!("Photograph “{material}” from close by.")
+        }
+        Subject::Display { brand, .. } if brand.is_empty() => "Photograph the agreed displays.".to_owned(),
+        Subject::Display { brand, .. } => format!("Photograph the display of {brand}."),
+    }
+}

@@ -1,6 +1,6 @@
 //! German.
 
-use crate::report::{Cause, Problem, ShareKind, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
+use crate::report::{Cause, Problem, ShareKind, Subject, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
 use crate::shelf::Fault;
 use crate::visit::Verdict;
 
@@ -48,6 +48,7 @@ pub static TEXTS: Texts = Texts {
         let start = if has_family { "Welche Größe? " } else { "" };
         format!("{start}Ist {name} da?")
     },
+    request,
     warning: |problem| {
         match problem {
         Problem::TooFewRecognised { photos, named, found } => {
@@ -110,7 +111,7 @@ pub static TEXTS: Texts = Texts {
     why_no_displays: |why| match why {
         WhyNoDisplays::PhotosMissing => "Es fehlen noch Fotos",
         WhyNoDisplays::RetakeNeeded => "Vielleicht auf einem Foto, das neu aufgenommen werden muss",
-        WhyNoDisplays::NotSought => "Nicht auf allen Fotos gesucht",
+        WhyNoDisplays::NotSought => "Auf keinem Foto erkannt",
         WhyNoDisplays::BrandNotRead => "Die Marke eines Displays war nicht lesbar",
         WhyNoDisplays::NoneAgreed => "Keine vereinbart",
     },
@@ -119,6 +120,7 @@ pub static TEXTS: Texts = Texts {
     actions: "Zu tun",
     questions: "Fragen",
     retakes: "Fotos neu aufnehmen",
+    requests: "Fehlende Fotos",
     figures: "Kennzahlen",
     shares: "Regalanteil, ungeprüft",
     prices: "Preise",
@@ -134,6 +136,8 @@ pub static TEXTS: Texts = Texts {
     shares_uncertain: "Die Anteile sind unsicher: Manche Fotos zeigen vielleicht dieselben Facings, oder bei vielen Packungen ist die Marke fraglich.",
     in_doubt: "fraglich",
     stock_words: ["gefunden", "fehlend", "offen", "von"],
+    on_word: "ohne Foto bestätigt",
+    on_photos: "allein nach Fotos",
     at_least: "mindestens",
     offer: "Angebot",
     not_main_shelf: "Diese Fotos zeigen weniger als die Hälfte eines Regals, das ein früherer Besuch sah, und ersetzen es deshalb nicht. Ist es das ganze Regal, bitte ein Foto als „Stammregal“ hinzufügen.",
@@ -175,3 +179,41 @@ pub static TEXTS: Texts = Texts {
         Verdict::No => "Nein, es ist nicht da",
     },
 };
+
+fn request(subject: &Subject) -> String {
+    match subject {
+        Subject::Shelf {
+            category,
+            seen,
+            bays,
+            brands,
+            ..
+        } => {
+            let part = if *seen == 0 {
+                "nur einen Teil des Regals".to_owned()
+            } else {
+                format!("etwa {seen} von {bays} Regalfeldern")
+            };
+            let category = if category.is_empty() {
+                String::new()
+            } else {
+                format!(" ({category})")
+            };
+            let brands = if brands.is_empty() {
+                String::new()
+            } else {
+                format!(", mit {}", brands.join(", "))
+            };
+            format!(
+                "Die Fotos zeigen {part}{category}. Bitte den Rest fotografieren{brands}, oder angeben, dass das Regal umgebaut wurde."
+            )
+        }
+        Subject::Display { material, .. } if !material.is_empty() => {
+            format!("Bitte „{material}“ aus der Nähe fotografieren.")
+        }
+        Subject::Display { brand, .. } if brand.is_empty() => {
+            "Bitte die vereinbarten Displays fotografieren.".to_owned()
+        }
+        Subject::Display { brand, .. } => format!("Bitte das Display von {brand} fotografieren."),
+    }
+}

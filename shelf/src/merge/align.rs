@@ -28,6 +28,10 @@ const HOPELESS: f64 = -30.0;
 const STIFFNESS: f64 = 4.0;
 /// The evidence to expect by chance: even if two photos do not overlap, the best of all shifts fits a little.
 const CHANCE: f64 = 8.0;
+/// The least [certainty](Alignment::certainty) with which photos are merged: by names, and by looks.
+const CERTAIN: [f64; 2] = [6.0, 4.0];
+/// A flawless overlap shows at least this many designs. Fewer may be a second place of the same products.
+const DESIGNS_LEAST: usize = 3;
 
 /// How two photos lie over each other.
 #[derive(Clone, Debug)]
@@ -42,6 +46,10 @@ pub struct Alignment {
     /// This alignment's evidence minus that of the next best alignment that pairs other items. The lead is small in a
     /// long group of equal facings, where a shift by one facing fits nearly as well.
     pub lead: f64,
+    /// These three are as in [`Comparison`].
+    pub clashes: usize,
+    pub differing: usize,
+    pub designs: usize,
 }
 
 impl Alignment {
@@ -61,12 +69,24 @@ impl Alignment {
             pairs: best.pairs.iter().copied().filter(is_duplicate).collect(),
             map,
             evidence: best.evidence - CHANCE,
+            clashes: best.clashes,
+            differing: best.differing,
+            designs: best.designs,
             lead: best.evidence - rival.map_or(0.0, |rival| rival.evidence),
         }
     }
 
     pub fn certainty(&self) -> f64 {
         self.evidence.min(self.lead)
+    }
+
+    pub fn is_certain(&self) -> bool {
+        self.certainty() >= CERTAIN[usize::from(self.designs > 0)]
+    }
+
+    /// True if it is certain, and nothing on the photos speaks against it.
+    pub fn is_flawless(&self) -> bool {
+        self.is_certain() && self.clashes + self.differing == 0 && self.designs >= DESIGNS_LEAST
     }
 }
 

@@ -28,6 +28,11 @@ pub struct Comparison {
     /// Items in the same place: indexes into [`View::items`] of the first and the second photo. Sorted.
     pub pairs: Vec<[usize; 2]>,
     pub evidence: f64,
+    /// How many sure packs stand where the other photo has a gap.
+    pub clashes: usize,
+    /// How many pairs clearly differ, and how many designs match. Both are counted only by looks.
+    pub differing: usize,
+    pub designs: usize,
 }
 
 impl Comparison {
@@ -37,8 +42,13 @@ impl Comparison {
 
     /// True if at most half of the pairs of the smaller comparison also occur in the larger one.
     pub fn differs(&self, other: &Comparison) -> bool {
+        self.shared(other) <= 0.5
+    }
+
+    /// The fraction of the smaller one's pairs that both have.
+    pub fn shared(&self, other: &Comparison) -> f64 {
         let common = self.pairs.iter().filter(|pair| other.has(**pair)).count();
-        2 * common <= self.pairs.len().min(other.pairs.len())
+        common as f64 / self.pairs.len().min(other.pairs.len()).max(1) as f64
     }
 }
 

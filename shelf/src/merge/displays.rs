@@ -167,7 +167,8 @@ impl Finder<'_> {
     fn compare(&self, [one, other]: [Member; 2]) -> Match {
         let photos = [one[0], other[0]];
         let [ours, theirs] = [one, other].map(|[photo, index]| &self.displays(photo)[index]);
-        if ours.brand.is_some() && theirs.brand.is_some() && ours.brand != theirs.brand {
+        let is_other_brand = ours.brand.is_some() && theirs.brand.is_some() && ours.brand != theirs.brand;
+        if is_other_brand || ours.material != theirs.material {
             return Match::Different;
         }
         let [first, second] = photos.map(|photo| &self.views[photo]);

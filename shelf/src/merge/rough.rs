@@ -4,7 +4,10 @@
 //! no single map fits all of them. Here an overlap grows from a seed: two packs that resemble each other, and whose
 //! neighbours do too. Each pack is expected where the pairs near it suggest, and a contradiction costs little.
 
+use std::cell::RefCell;
+
 use super::align::Alignment;
+use super::atlas::is_elsewhere;
 use super::compare::{Comparison, shows};
 use super::resemblance::Resemblance;
 use super::view::{Item, Kind, View, squared_distance};
@@ -13,23 +16,28 @@ use crate::geometry::Transform;
 /// For each seed that may be grown, this many are rated.
 const RATED_PER_TRY: usize = 80;
 /// How far from its seed an overlap reaches in each round, in widths of a facing.
-const REACHES: [f64; 4] = [3.0, 7.0, f64::INFINITY, f64::INFINITY];
+const REACHES: [f64; 5] = [2.0, 4.0, 7.0, f64::INFINITY, f64::INFINITY];
 /// One photo may show a pack this many times as large as the other.
 const ZOOM_MAX: f64 = 4.0;
 /// The `stiffness` for [`Transform::fit`], in widths of a facing.
-const STIFFNESS: f64 = 1.0;
+const STIFFNESS: f64 = 0.5;
 /// Two items match only if they are at most this fraction of their width and height apart.
 const APART_MOST: f64 = 0.55;
 /// The usual distance between the two positions of an item, as a fraction of its size.
 const USUAL_ERROR: f64 = 0.17;
 /// An overlap needs this many pairs that resemble each other for each pair that clearly differs.
 const AGREEING: usize = 2;
+/// Photos show twin bays if each has a gap where the other has a pack, and this many packs clash. A refill fills the gaps
+/// of only one.
+const TWINS_CLASH: usize = 3;
 
 // Evidence for an overlap, as in `compare.rs`.
 /// An item in exactly the right place.
 const IN_PLACE: f64 = 1.2;
 /// An item that the other photo should show and does not.
 const MISSED: f64 = -0.25;
+/// A sure pack where the other photo has a gap.
+const CLASH: f64 = -3.0;
 /// Two items clearly differ if their resemblance is below this.
 const DIFFERENT: f64 = -1.0;
 /// A design that has matched before counts this fraction of its resemblance.
@@ -39,41 +47,43 @@ const ANCHOR: f64 = -0.5;
 /// Equal packs match in any two bays, and the more of them the better. So a lead over the next best alignment counts only
 /// if it is this fraction of that one's evidence.
 const MARGIN: f64 = 0.25;
+/// An alignment that shares more than this fraction of the best one's pairs is a variant of it, and no rival.
+const RIVAL_SHARES_MOST: f64 = 0.25;
 
-/// Finds the best way to lay `second` over `first`, from at most `tries` seeds; `None` if no packs resemble each other.
-pub fn align(first: &View, second: &View, resemblance: &Resemblance, tries: usize) -> Option<Alignment> {
+/// Finds the best way to lay `second` over `first`, from at most `tries` seeds. If there are twin bays, a second way
+/// follows. There is none if no packs resemble each other.
+pub fn align(first: &View, second: &View, resemblance: &Resemblance, tries: usize) -> Vec<Alignment> {
     let photos = Photos {
         first,
         second,
         resemblance,
+        buffers: RefCell::default(),
     };
     let mut tried: Vec<Grown> = Vec::new();
-    let is_new = |seed, tried: &[Grown]| !tried.iter().any(|known| known.found.has(seed));
     for seed in photos.seeds(RATED_PER_TRY * tries) {
-        if tried.len() < tries && is_new(seed, &tried) {
-            tried.push(photos.grow(seed));
+        if tried.len() < tries {
+            photos.try_seed(seed, &mut tried);
         }
     }
-    let best_first = |a: &Grown, b: &Grown| b.found.evidence.total_cmp(&a.found.evidence);
-    tried.sort_by(best_first);
-    // In rows of equal packs, the closest rival is the same alignment, shifted by one pack.
-    let [ours, theirs] = tried.first().filter(|best| best.found.evidence > 0.0)?.seed;
-    for seed in [[ours, theirs.wrapping_sub(1)], [ours, theirs + 1]] {
-        if seed[1] < second.items.len() && photos.is_seed(seed) && is_new(seed, &tried) {
-            tried.push(photos.grow(seed));
-        }
+    let Some(best) = tried.first() else {
+        return Vec::new();
+    };
+    let map = best.map;
+    let is_far = |other: &mut Grown| {
+        resemblance.has_looks() && is_elsewhere(&other.found.pairs, &map, [first, second])
+    };
+    let mut far = Vec::from_iter(tried.extract_if(1.., is_far));
+    let may_be_twin = far
+        .first()
+        .is_some_and(|other| Alignment::new(first, second, &other.found, None, other.map).is_flawless());
+    let twin = may_be_twin
+        .then(|| photos.best(&mut far))
+        .flatten()
+        .filter(Alignment::is_flawless);
+    if twin.is_none() {
+        tried.append(&mut far);
     }
-    tried.sort_by(best_first);
-    let (best, others) = tried.split_first()?;
-    let rival = others
-        .iter()
-        .map(|other| &other.found)
-        .find(|other| best.found.differs(other));
-    let mut alignment = Alignment::new(first, second, &best.found, rival, best.map);
-    if rival.is_some_and(|rival| alignment.lead < MARGIN * rival.evidence) {
-        alignment.lead = 0.0;
-    }
-    Some(alignment)
+    photos.best(&mut tried).into_iter().chain(twin).collect()
 }
 
 /// The overlap that has grown from a seed.
@@ -87,6 +97,15 @@ struct Photos<'a> {
     first: &'a View,
     second: &'a View,
     resemblance: &'a Resemblance,
+    buffers: RefCell<Buffers>,
+}
+
+/// The lists of [`Photos::matches`], which runs dozens of times for a pair of photos.
+#[derive(Default)]
+struct Buffers {
+    errors: Vec<Option<[f64; 2]>>,
+    options: Vec<(f64, [usize; 2], f64)>,
+    taken: [Vec<bool>; 2],
 }
 
 /// The same point of an item on both photos. That is its centre, unless an edge cuts the item off on one of them.
@@ -110,6 +129,41 @@ fn zoom(ours: &Item, theirs: &Item) -> f64 {
 }
 
 impl Photos<'_> {
+    /// Grows a seed that no overlap has yet. `tried` is then sorted, the best first.
+    fn try_seed(&self, seed: [usize; 2], tried: &mut Vec<Grown>) {
+        if seed[1] < self.second.items.len()
+            && self.is_seed(seed)
+            && !tried.iter().any(|known| known.found.has(seed))
+        {
+            tried.push(self.grow(seed));
+        }
+        tried.sort_by(|a, b| b.found.evidence.total_cmp(&a.found.evidence));
+    }
+
+    /// The best of these overlaps, with its lead over the others.
+    fn best(&self, tried: &mut Vec<Grown>) -> Option<Alignment> {
+        // In rows of equal packs, the closest rival is the same alignment, shifted by one pack.
+        // If that is better, the next shift may be better still.
+        loop {
+            let seed @ [ours, theirs] = tried.first().filter(|best| best.found.evidence > 0.0)?.seed;
+            self.try_seed([ours, theirs.wrapping_sub(1)], tried);
+            self.try_seed([ours, theirs + 1], tried);
+            if tried[0].seed == seed {
+                break;
+            }
+        }
+        let (best, others) = tried.split_first()?;
+        let rival = others
+            .iter()
+            .map(|other| &other.found)
+            .find(|other| best.found.shared(other) <= RIVAL_SHARES_MOST);
+        let mut alignment = Alignment::new(self.first, self.second, &best.found, rival, best.map);
+        if rival.is_some_and(|rival| alignment.lead < MARGIN * rival.evidence) {
+            alignment.lead = 0.0;
+        }
+        Some(alignment)
+    }
+
     #[inline]
     fn items(&self, [ours, theirs]: [usize; 2]) -> [&Item; 2] {
         [&self.first.items[ours], &self.second.items[theirs]]
@@ -217,7 +271,8 @@ impl Photos<'_> {
     /// pairs that speak for the overlap.
     fn grow(&self, seed: [usize; 2]) -> Grown {
         let (start, from) = (self.start(seed), self.items(seed)[1].centre);
-        let (mut map, mut anchors, mut matches) = (start, Vec::new(), Vec::new());
+        let (mut map, mut anchors, mut matches) =
+            (start, Vec::with_capacity(self.second.items.len()), Vec::new());
         for (round, reach) in REACHES.into_iter().enumerate() {
             let reach = (reach * self.second.facing).powi(2);
             matches = self.matches(&map, &anchors, |item| {
@@ -226,7 +281,8 @@ impl Photos<'_> {
             let is_anchor = |(pair, place): &&([usize; 2], f64)| {
                 self.items(*pair)[0].kind != Kind::Gap && place + self.resemblance(*pair) > ANCHOR
             };
-            anchors = Vec::from_iter(matches.iter().filter(is_anchor).map(|(pair, _)| *pair));
+            anchors.clear();
+            anchors.extend(matches.iter().filter(is_anchor).map(|(pair, _)| *pair));
             // Most seeds are chance. And a few matching places must not outweigh a shelf that differs everywhere else.
             let differing = matches
                 .iter()
@@ -254,11 +310,16 @@ impl Photos<'_> {
         is_in_reach: impl Fn(&Item) -> bool,
     ) -> Vec<([usize; 2], f64)> {
         let (first, second, scales) = (self.first, self.second, map.scales());
-        let mut errors = vec![None; second.items.len()];
+        let Buffers {
+            errors,
+            options,
+            taken,
+        } = &mut *self.buffers.borrow_mut();
+        errors.clear();
+        errors.resize(second.items.len(), None);
         for pair in anchors {
             errors[pair[1]] = Some(self.error(*pair, map));
         }
-        let mut options = Vec::new();
         for (at, theirs) in second
             .items
             .iter()
@@ -287,17 +348,17 @@ impl Photos<'_> {
             }
         }
         options.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let mut taken = [first, second].map(|view| vec![false; view.items.len()]);
+        for (taken, view) in taken.iter_mut().zip([first, second]) {
+            taken.clear();
+            taken.resize(view.items.len(), false);
+        }
         options.retain(|&(_, [ours, theirs], _)| {
             let is_free = !taken[0][ours] && !taken[1][theirs];
             taken[0][ours] |= is_free;
             taken[1][theirs] |= is_free;
             is_free
         });
-        options
-            .into_iter()
-            .map(|(_, pair, place)| (pair, place))
-            .collect()
+        options.drain(..).map(|(_, pair, place)| (pair, place)).collect()
     }
 
     /// Adds up the evidence of the matches, and of the items that have none.
@@ -306,6 +367,7 @@ impl Photos<'_> {
         let Some(back) = map.inverse().filter(|_| !matches.is_empty()) else {
             return found;
         };
+        found.pairs.reserve(matches.len());
         for &(pair, place) in matches {
             let mut resemblance = self.resemblance(pair);
             let design = self.resemblance.design(self.first, self.items(pair)[0]);
@@ -317,6 +379,13 @@ impl Photos<'_> {
             found.evidence += place + resemblance;
             found.pairs.push(pair);
         }
+        if self.resemblance.has_looks() {
+            let differs = |pair: &&[usize; 2]| {
+                self.items(**pair)[0].kind == Kind::Facing && self.resemblance(**pair) < DIFFERENT
+            };
+            (found.differing, found.designs) = (found.pairs.iter().filter(differs).count(), designs.len());
+        }
+        let mut clashes = [0; 2];
         for (side, own, other, map) in [
             (0, self.first, self.second, &back),
             (1, self.second, self.first, map),
@@ -328,7 +397,16 @@ impl Photos<'_> {
                 .iter()
                 .zip(is_free)
                 .filter(|(item, is_free)| *is_free && !item.is_weak && shows(other, map, item));
-            found.evidence += MISSED * missed.count() as f64;
+            for (item, _) in missed {
+                let is_clash =
+                    item.kind == Kind::Facing && !item.is_part && other.has_gap_at(map.apply(item.centre));
+                clashes[side] += usize::from(is_clash);
+                found.evidence += if is_clash { CLASH } else { MISSED };
+            }
+        }
+        found.clashes = clashes.iter().sum();
+        if !clashes.contains(&0) && found.clashes >= TWINS_CLASH {
+            found.evidence = found.evidence.min(0.0);
         }
         found.pairs.sort_unstable();
         found

@@ -290,7 +290,7 @@ impl View {
         }
         items.sort_by(|a, b| a.line().cmp(&b.line()).then(a.centre[0].total_cmp(&b.centre[0])));
         note_neighbours(&mut items);
-        let size = size(shelf, &items);
+        let size = shelf.size();
         note_lost_sides(&mut items, size);
         complete_parts(&mut items);
         let is_boxed = shelf.facings.iter().any(|facing| facing.is_boxed);
@@ -313,11 +313,16 @@ impl View {
             slope,
             is_boxed,
             is_good: is_boxed && shelf.faults.iter().all(|fault| *fault == Fault::Cropped),
-            looks: share_looks(&mut items, shelf),
+            looks: Vec::new(),
             nearest,
             across,
             items,
         }
+    }
+
+    /// Adds the looks of its shelf. Only the search for overlaps needs them.
+    pub fn add_looks(&mut self, shelf: &Shelf) {
+        self.looks = share_looks(&mut self.items, shelf);
     }
 
     /// The items whose centres are at most `reach` to the left or right of `x`.
@@ -326,6 +331,16 @@ impl View {
         self.across
             .get(left_of(x - reach)..left_of(x + reach))
             .unwrap_or_default()
+    }
+
+    pub fn has_gap_at(&self, point: [f64; 2]) -> bool {
+        let mut gaps = self
+            .named
+            .get(&Label::Gap)
+            .into_iter()
+            .flatten()
+            .map(|at| &self.items[*at]);
+        gaps.any(|gap| (0..2).all(|axis| (point[axis] - gap.centre[axis]).abs() < gap.size[axis] / 2.0))
     }
 
     /// Whether `map` puts the centre of another photo's item on this one, `margin` times its size away from the edges.
@@ -462,18 +477,6 @@ fn rows(items: &[Item]) -> Vec<Row> {
         });
     }
     rows
-}
-
-/// The photo's size. If it is not known, the photo ends where its last item does.
-fn size(shelf: &Shelf, items: &[Item]) -> [f64; 2] {
-    if shelf.width > 0 && shelf.height > 0 {
-        return [shelf.width.into(), shelf.height.into()];
-    }
-    let end = |axis: usize| {
-        let ends = items.iter().map(|item| item.centre[axis] + item.size[axis] / 2.0);
-        ends.fold(0.0, f64::max)
-    };
-    [end(0), end(1)]
 }
 
 /// The median width of facings and gaps.

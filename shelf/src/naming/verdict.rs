@@ -92,8 +92,9 @@ impl Facing {
     }
 }
 
-/// The likeliest brand and its probability in percent, unless a brand that the catalogue lacks is likelier.
-pub fn likeliest_brand<'a>(belief: &Belief<'a>) -> Option<(&'a str, u8)> {
+/// The likeliest brand and its probability in percent, unless a brand that the catalogue lacks is likelier. `strangers` is
+/// [`Strangers::likelihood`](super::strangers::Strangers::likelihood).
+pub fn likeliest_brand<'a>(belief: &Belief<'a>, strangers: f64) -> Option<(&'a str, u8)> {
     let brands = belief.iter().filter(|(it, _)| !it.brand.is_empty());
     let brands = brands.map(|(it, _)| {
         (
@@ -104,8 +105,8 @@ pub fn likeliest_brand<'a>(belief: &Belief<'a>) -> Option<(&'a str, u8)> {
     let (brand, own) = brands.max_by(|one, other| one.1.total_cmp(&other.1))?;
     // A pack that is none of its candidates is often another product of their brands: the oftener, the likelier they are.
     let none = 1.0 - belief.probability(|_| true);
-    let probability = own * (1.0 + none);
-    (probability > none * none).then(|| (brand, percent(probability)))
+    let probability = own * (1.0 + none * (1.0 - strangers));
+    (probability > none * (none + (1.0 - none) * strangers)).then(|| (brand, percent(probability)))
 }
 
 /// No evidence makes a name certain.

@@ -4,43 +4,56 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use crate::report::{DisplayCheck, PriceCheck, Ratio, Share, ShareKind, WhyNoPrice};
+use crate::report::{Bound, DisplayCheck, PriceCheck, Ratio, Share, ShareKind, WhyNoPrice};
 
 use super::{Page, name, section};
 
 impl Page<'_> {
     pub fn figures(&self) -> Markup {
         let (figures, texts) = (&self.report.figures, self.texts);
-        let ratios = [
-            (texts.price_compliance, figures.price_compliance),
-            (texts.prices_read, figures.prices_read),
-            (texts.planogram_compliance, figures.planogram_compliance),
-            (texts.share_targets, figures.share_targets),
-            (texts.displays, figures.displays),
+        let (stock, bounds) = (self.report.stock(), self.report.bounds());
+        let bounds = [
+            (texts.price_compliance, bounds.price_compliance),
+            (texts.prices_read, Bound::new(figures.prices_read, 0)),
+            (texts.planogram_compliance, bounds.planogram_compliance),
+            (texts.share_targets, bounds.share_targets),
+            (texts.displays, bounds.displays),
         ];
-        let stock = self.report.stock();
-        let bounded = |label: &str, details: &str, share| {
-            let bound = if stock.open() > 0 { texts.at_least } else { "" };
-            row(
-                &html! { (label) },
-                details,
-                format!("{bound} {}", texts.percent(share)).trim_start(),
-                share,
-                None,
-            )
+        let bounded = |label: &str, details: &str, share, is_open| {
+            let value = format!(
+                "{} {}",
+                if is_open { texts.at_least } else { "" },
+                texts.percent(share)
+            );
+            row(&html! { (label) }, details, value.trim_start(), share, None)
         };
+        let details = |bound: Bound| {
+            let notes = [(bound.on_word, texts.on_word), (bound.open, texts.stock_words[2])];
+            let mut details = (self.labels.of)(&texts.number(bound.count), &texts.number(bound.of));
+            details.extend(
+                notes
+                    .iter()
+                    .filter(|(count, _)| *count > 0)
+                    .map(|(count, word)| format!(", {count} {word}")),
+            );
+            details
+        };
+        let on_photos = figures
+            .perfect_store_on_photos
+            .filter(|score| Some(*score) < figures.perfect_store_at_least);
+        let on_photos = on_photos.map(|score| format!("{} {}", texts.percent(score), texts.on_photos));
         let rows = html! {
-            @if stock.total > 0 {
-                (bounded(texts.availability, &texts.stock(stock), f64::from(stock.present) / f64::from(stock.total)))
+            @if let Some(bound) = stock.bound() {
+                (bounded(texts.availability, &texts.stock(stock), bound.share(), bound.open > 0))
             }
-            @for (label, ratio) in ratios {
-                @if let Some(ratio) = ratio { (self.ratio(&html! { (label) }, ratio)) }
+            @for (label, bound) in bounds {
+                @if let Some(bound) = bound { (bounded(label, &details(bound), bound.share(), bound.open > 0)) }
             }
             @if let Some(score) = self.report.score_at_least() {
-                (bounded(texts.perfect_store, "", score))
+                (bounded(texts.perfect_store, &on_photos.unwrap_or_default(), score, self.report.has_open_checks()))
             }
         };
-        let is_doubtful = self.report.displays.iter().any(DisplayCheck::is_doubtful);
+        let is_doubtful = self.report.all_displays().any(DisplayCheck::is_doubtful);
         let content = html! {
             (list(&rows))
             @if is_doubtful { p { (texts.displays_twice) } }
@@ -196,10 +209,10 @@ impl Page<'_> {
             @for planogram in &self.report.planograms_not_checked {
                 p { (self.labels.planogram) " " (name(planogram)) ": " (self.texts.why_no_planogram) }
             }
-            @for check in &self.report.displays {
+            @for check in self.report.all_displays() {
                 @if let Some(why) = check.why_not_checked {
                     p {
-                        (self.texts.displays) @if !check.brand.is_empty() { " " (name(&check.brand)) } ": "
+                        (self.texts.displays) @if !check.name().is_empty() { " " (name(check.name())) } ": "
                         ((self.texts.why_no_displays)(why))
                     }
                 }

@@ -30,6 +30,20 @@ impl Page<'_> {
         section(self.texts.retakes, &list)
     }
 
+    pub fn requests(&self) -> Markup {
+        let requests = &self.report.requests;
+        let list = html! {
+            @if !requests.is_empty() {
+                ul.todo {
+                    @for request in requests {
+                        li.retake { (self.task(&request.id, request.answer.as_ref(), &html! { bdi { (request.text) } })) }
+                    }
+                }
+            }
+        };
+        section(self.texts.requests, &list)
+    }
+
     pub fn actions(&self) -> Markup {
         let actions = &self.report.actions;
         let nothing = if !self.report.complete && !self.report.is_partial() {

@@ -4,7 +4,7 @@ use super::edges::{Edges, median};
 use super::label::{Label, SMALL_PRINT, forget_small_prints, prints};
 use super::print::Print;
 use super::rails::Rails;
-use super::tilt::{Direction, Rect, Tilt};
+use super::tilt::{Rect, Tilt};
 use crate::geometry::Area;
 use crate::seen::{Object, Recognised, Word};
 
@@ -75,7 +75,10 @@ impl<'a> Scene<'a> {
     pub fn of(seen: &'a Recognised) -> Scene<'a> {
         let words = &seen.words[..seen.words.len().min(EACH_MAX)];
         let objects = &seen.objects[..seen.objects.len().min(EACH_MAX)];
-        let tilt = tilt(words, objects);
+        let tilt = Tilt::of(
+            words,
+            objects.iter().map(|object| (object.class.as_str(), object.area)),
+        );
         let width = seen.photo.map_or(f64::INFINITY, |photo| f64::from(photo.width));
         let mut scene = Scene {
             tilt,
@@ -285,45 +288,4 @@ fn is_cut(text: Area, recognised: &Recognised) -> bool {
         .photo
         .map_or(i32::MAX, |photo| i32::try_from(photo.width).unwrap_or(i32::MAX));
     text.left <= letter || text.right >= width.saturating_sub(letter)
-}
-
-/// The tilt of a photo, by its lines of text and by objects that stand beside each other.
-fn tilt(words: &[Word], objects: &[Object]) -> Tilt {
-    let lines = words.iter().map(|word| {
-        let [a, b, c, d] = word.corners.map(|corner| corner.map(f64::from));
-        let middle = |one: [f64; 2], other: [f64; 2]| [0, 1].map(|axis| (one[axis] + other[axis]) / 2.0);
-        (middle(a, d), middle(b, c))
-    });
-    let feet: Vec<(&str, [f64; 2], f64)> = objects
-        .iter()
-        .map(|object| {
-            let area = object.area;
-            let foot = [
-                f64::from(area.left).midpoint(f64::from(area.right)),
-                f64::from(area.bottom),
-            ];
-            (object.class.as_str(), foot, f64::from(area.height()))
-        })
-        .collect();
-    let pairs = feet.iter().filter_map(|(class, foot, height)| {
-        let beside = feet.iter().filter(|(other, at, _)| {
-            other == class && at[0] > foot[0] && (at[1] - foot[1]).abs() < height / 2.0
-        });
-        let next = beside.min_by(|one, other| one.1[0].total_cmp(&other.1[0]))?;
-        Some((*foot, next.1))
-    });
-    let directions = lines
-        .chain(pairs)
-        .filter(|(from, to)| to[0] > from[0])
-        .map(|(from, to)| Direction {
-            y: f64::midpoint(from[1], to[1]),
-            slope: (to[1] - from[1]) / (to[0] - from[0]),
-            weight: (to[0] - from[0]) * (to[0] - from[0]),
-        });
-    let places = words
-        .iter()
-        .map(|word| Area::around(&word.corners))
-        .chain(objects.iter().map(|object| object.area));
-    let (x, y) = places.reduce(Area::union).unwrap_or_default().centre();
-    Tilt::fit((f64::from(x), f64::from(y)), &directions.collect::<Vec<_>>())
 }

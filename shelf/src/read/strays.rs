@@ -1,31 +1,30 @@
-//! Removes the packs that other photos have outvoted, unless something depends on them. Start with [`remove`].
+//! Removes the packs that are behind the shelf or outvoted, unless something depends on them. Start with [`remove`].
 
 use std::collections::BTreeSet;
 
+use crate::edits;
 use crate::naming::verdict::NEAR;
+use crate::report::SURE;
 use crate::shelf::{Facing, ItemRef, Shelf};
-use crate::visit::{Photo, Visit};
+use crate::visit::{Confirmed, Photo, Visit};
 
-/// An outvoted pack stays in three cases:
+/// A pack always stays if a person has said what it is. One behind the shelf stays if it surely is a product of the
+/// catalogue. An outvoted one stays in two cases:
 ///
 /// - It surely is a pack, and has a product's name. The rep may have put it there between two photos.
 /// - It may be a product that no other pack is. Without it, the report could call that product missing.
-/// - A person has said what it is.
 pub fn remove(shelves: &mut [Option<Shelf>], photos: &[&Photo], visit: &Visit) {
-    let all = || {
-        (0..).zip(&*shelves).flat_map(|(photo, shelf)| {
-            let facings = (0..).zip(shelf.iter().flat_map(|shelf| &shelf.facings));
-            facings.map(move |(index, facing)| (ItemRef { photo, index }, facing))
-        })
-    };
-    let upheld = all().filter(|(_, facing)| !facing.is_outvoted);
-    let present = BTreeSet::from_iter(upheld.filter_map(|(_, facing)| facing.sku.as_ref()));
-    let corrected = visit.corrections.iter().flat_map(|correction| &correction.places);
-    let confirmed = visit.answers.iter().flat_map(|answer| &answer.confirmed);
-    let mut spoken_of = BTreeSet::from_iter(corrected.map(|place| (place.job, place.task, place.area)));
-    spoken_of.extend(confirmed.map(|pack| (pack.job, pack.task, pack.area)));
-    let is_needed = |(at, facing): &(ItemRef, &Facing)| {
-        let photo = photos[at.photo as usize];
+    let is_behind = |facing: &Facing| facing.is_behind && (facing.sku.is_none() || facing.confidence < SURE);
+    let behind = strays(shelves, photos, visit, is_behind);
+    edits::leave_out(shelves, &behind);
+
+    let upheld = shelves
+        .iter()
+        .flatten()
+        .flat_map(|shelf| &shelf.facings)
+        .filter(|facing| !facing.is_outvoted);
+    let present = BTreeSet::from_iter(upheld.filter_map(|facing| facing.sku.as_ref()));
+    let is_needed = |facing: &Facing| {
         let near = facing
             .candidates
             .iter()
@@ -35,13 +34,48 @@ pub fn remove(shelves: &mut [Option<Shelf>], photos: &[&Photo], visit: &Visit) {
                 .map(|candidate| &candidate.sku)
                 .chain(&facing.sku)
                 .any(|sku| !present.contains(sku))
-            || spoken_of.contains(&(photo.job, photo.task, facing.area))
     };
-    let outvoted = || all().filter(|(_, facing)| facing.is_outvoted);
-    let counted = |(at, facing): (ItemRef, &Facing)| facing.duplicate_of.unwrap_or(at);
-    let needed = BTreeSet::from_iter(outvoted().filter(is_needed).map(counted));
-    let strays = Vec::from_iter(outvoted().map(counted).filter(|pack| !needed.contains(pack)));
-    crate::edits::remove::<Facing>(shelves, &strays);
+    let outvoted = strays(shelves, photos, visit, |facing| {
+        facing.is_outvoted && !is_needed(facing)
+    });
+    edits::remove::<Facing>(shelves, &outvoted);
+}
+
+/// The packs that are strays on all their photos, and of which nobody has spoken.
+fn strays(
+    shelves: &[Option<Shelf>],
+    photos: &[&Photo],
+    visit: &Visit,
+    is_stray: impl Fn(&Facing) -> bool,
+) -> Vec<ItemRef> {
+    let corrected = visit
+        .corrections
+        .iter()
+        .flat_map(|correction| correction.places.iter().copied());
+    let confirmed = visit
+        .answers
+        .iter()
+        .flat_map(|answer| &answer.confirmed)
+        .map(Confirmed::place);
+    let spoken_of = corrected
+        .chain(confirmed)
+        .filter_map(|place| edits::find(shelves, place.photo(photos)?, place));
+    let spoken_of = BTreeSet::from_iter(spoken_of);
+    let all = || {
+        (0..).zip(shelves).flat_map(|(photo, shelf)| {
+            let facings = (0..).zip(shelf.iter().flat_map(|shelf| &shelf.facings));
+            facings.map(move |(index, facing)| (ItemRef { photo, index }, facing))
+        })
+    };
+    let mut strays = BTreeSet::from_iter(
+        all()
+            .filter(|(_, facing)| facing.duplicate_of.is_none() && is_stray(facing))
+            .map(|(at, _)| at),
+    );
+    for (at, facing) in all().filter(|(at, facing)| !is_stray(facing) || spoken_of.contains(at)) {
+        strays.remove(&facing.duplicate_of.unwrap_or(at));
+    }
+    Vec::from_iter(strays)
 }
 
 #[cfg(test)]

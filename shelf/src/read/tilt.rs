@@ -1,9 +1,11 @@
 //! Estimates the slope of the shelves on a photo. Photos are taken at an angle, so shelves rise or fall, and not all to
-//! the same degree. Start with [`Tilt::fit`].
+//! the same degree. Start with [`Tilt::of`].
 //!
 //! All later steps of reading a shelf work on straightened positions ([`Rect`]), where shelves are level.
 
 use crate::geometry::Area;
+use crate::seen::{Object, Word};
+use crate::shelf::Shelf;
 
 /// The steepest slope that the fit may give at [`Tilt::centre`], as rise over run. It equals about 17 degrees.
 const STEEPEST: f64 = 0.3;
@@ -40,6 +42,59 @@ pub struct Rect {
 }
 
 impl Tilt {
+    /// The tilt of a photo, by its lines of text and by objects of one class that stand beside each other.
+    pub fn of<'a>(words: &[Word], objects: impl Iterator<Item = (&'a str, Area)> + Clone) -> Tilt {
+        let lines = words.iter().map(|word| {
+            let [a, b, c, d] = word.corners.map(|corner| corner.map(f64::from));
+            let middle = |one: [f64; 2], other: [f64; 2]| [0, 1].map(|axis| (one[axis] + other[axis]) / 2.0);
+            (middle(a, d), middle(b, c))
+        });
+        let feet: Vec<(&str, [f64; 2], f64)> = objects
+            .clone()
+            .map(|(class, area)| {
+                let foot = [
+                    f64::from(area.left).midpoint(f64::from(area.right)),
+                    f64::from(area.bottom),
+                ];
+                (class, foot, f64::from(area.height()))
+            })
+            .collect();
+        let pairs = feet.iter().filter_map(|(class, foot, height)| {
+            let beside = feet.iter().filter(|(other, at, _)| {
+                other == class && at[0] > foot[0] && (at[1] - foot[1]).abs() < height / 2.0
+            });
+            let next = beside.min_by(|one, other| one.1[0].total_cmp(&other.1[0]))?;
+            Some((*foot, next.1))
+        });
+        let directions = lines
+            .chain(pairs)
+            .filter(|(from, to)| to[0] > from[0])
+            .map(|(from, to)| Direction {
+                y: f64::midpoint(from[1], to[1]),
+                slope: (to[1] - from[1]) / (to[0] - from[0]),
+                weight: (to[0] - from[0]) * (to[0] - from[0]),
+            });
+        let places = words
+            .iter()
+            .map(|word| Area::around(&word.corners))
+            .chain(objects.map(|(_, area)| area));
+        let (x, y) = places.reduce(Area::union).unwrap_or_default().centre();
+        Tilt::fit((f64::from(x), f64::from(y)), &directions.collect::<Vec<_>>())
+    }
+
+    /// The tilt by a shelf's whole packs and its tags.
+    pub fn of_shelf(shelf: &Shelf) -> Tilt {
+        let packs = shelf
+            .facings
+            .iter()
+            .filter(|facing| !facing.is_cut)
+            .map(|facing| (Object::PRODUCT, facing.area));
+        Tilt::of(
+            &[],
+            packs.chain(shelf.tags.iter().map(|tag| (Object::TAG, tag.area))),
+        )
+    }
+
     /// The tilt that fits most of the directions. `centre` is the point that straightening does not move.
     pub fn fit(centre: (f64, f64), directions: &[Direction]) -> Tilt {
         let mut tilt = Tilt {

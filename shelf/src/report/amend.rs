@@ -25,6 +25,9 @@ impl Report {
         for retake in &mut self.retakes {
             note(&retake.id, &mut retake.answer);
         }
+        for request in &mut self.requests {
+            note(&request.id, &mut request.answer);
+        }
         self.actions
             .sort_by_key(|action| answer_rank(action.answer.as_ref()));
         for (priority, action) in (1..).zip(&mut self.actions) {
@@ -34,10 +37,11 @@ impl Report {
         self.retakes.sort_by_key(|retake| retake.answer.is_some());
     }
 
-    /// True if an action, a retake or a question of the report has this id.
+    /// True if an action, a retake, a request or a question of the report has this id.
     pub fn asks(&self, id: &str) -> bool {
         self.actions.iter().any(|one| one.id == id)
             || self.retakes.iter().any(|one| one.id == id)
+            || self.requests.iter().any(|request| request.id == id)
             || self.questions.iter().any(|one| one.id == id)
     }
 
@@ -67,6 +71,9 @@ impl Report {
         }
         for question in &mut self.questions {
             question.text = (texts.question)(&question.name, question.family.is_some());
+        }
+        for request in &mut self.requests {
+            request.text = (texts.request)(&request.subject);
         }
         for retake in &mut self.retakes {
             retake.text = sentence(retake.photo as usize, &retake.faults, texts);

@@ -44,7 +44,7 @@ fn nearest<'a>(lessons: &'a [Correction], facing: &Facing, look: &Look) -> Optio
     let likeness = |lesson: &Correction, sample: &Sample| {
         let is_same_mistake = match &facing.sku {
             Some(sku) => facing.sku == sample.sku || lesson.denies(sku),
-            None => brand == sample.brand.as_deref(),
+            None => lesson.label == Label::OtherCategory || brand == sample.brand.as_deref(),
         };
         let least = if lesson.label == Label::Product && changes(lesson, facing) {
             NAMES_FROM
@@ -67,13 +67,9 @@ pub fn apply(corrections: &[Correction], photos: &[&Photo], shelves: &mut [Optio
     let mut removed: Vec<(u32, Place)> = Vec::new();
     for correction in corrections.iter().filter(|one| !one.is_answer) {
         for place in &correction.places {
-            let Some(photo) = photos
-                .iter()
-                .position(|one| (one.job, one.task) == (place.job, place.task))
-            else {
+            let Some(photo) = place.photo(photos) else {
                 continue;
             };
-            let photo = photo as u32;
             let mut found = edits::find(shelves, photo, *place);
             if found.is_none() && correction.adds {
                 found = edits::add(shelves, photo, *place);
@@ -97,6 +93,11 @@ pub fn apply(corrections: &[Correction], photos: &[&Photo], shelves: &mut [Optio
             .is_some_and(|shelf| shelf.facings[at.index as usize].is_weak)
     });
     edits::remove::<Facing>(shelves, &removed);
+    let mut others = Vec::new();
+    edits::each(shelves, |facing: &mut Facing, at, _| {
+        others.extend(facing.is_other_category.then_some(at))
+    });
+    edits::leave_out(shelves, &others);
 }
 
 fn relabel(facing: &mut Facing, correction: &Correction, confidence: u8, index: &Index) {
@@ -122,4 +123,5 @@ fn relabel(facing: &mut Facing, correction: &Correction, confidence: u8, index: 
         .retain(|one| correction.label == Label::NotHere && one.sku != *sku);
     facing.likeliest_brand = None;
     facing.is_weak = correction.label == Label::NotAPack;
+    facing.is_other_category = correction.label == Label::OtherCategory;
 }

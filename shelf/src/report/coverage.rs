@@ -94,10 +94,10 @@ impl<'a> Coverage<'a> {
             Some(true) => Cover::Whole,
             Some(false) => Cover::Elsewhere,
             None if product.category.is_empty() && !self.categories.is_empty() => Cover::NoCategory,
-            None => *self
-                .categories
-                .get(product.category.as_str())
-                .unwrap_or(&Cover::Elsewhere),
+            None => match self.categories.get(product.category.as_str()) {
+                Some(Cover::Whole) if self.sections.is_part(&product.category) => Cover::Partly,
+                cover => cover.copied().unwrap_or(Cover::Elsewhere),
+            },
         }
     }
 }

@@ -2,9 +2,7 @@
 
 use super::scene::Scene;
 use super::stock::Stock;
-use super::{
-    DisplayCheck, Figures, PlanogramCheck, PriceCheck, Ratio, Report, Share, WhyNoDisplays, prices, shares,
-};
+use super::{DisplayCheck, Figures, PlanogramCheck, PriceCheck, Ratio, Report, Share, prices, shares};
 
 impl Ratio {
     pub(super) fn new(count: u32, of: u32) -> Ratio {
@@ -65,8 +63,7 @@ impl Figures {
             planogram_compliance: Ratio::some(in_place, planned),
             share_targets: targets.map(|(reached, _)| reached),
             displays: Ratio::some(found, agreed),
-            perfect_store: None,
-            perfect_store_at_least: None,
+            ..Figures::default()
         };
         let parts = [
             figures.availability,
@@ -84,46 +81,13 @@ impl Figures {
 }
 
 impl Report {
-    /// The perfect-store score if no open product is on the shelf, and no display on a photo to take again. So leaving
-    /// something out never raises it.
-    pub fn score_at_least(&self) -> Option<f64> {
-        let figures = &self.figures;
-        let score = figures.perfect_store?;
-        let stock = Ratio::some(self.stock().present, self.stock().total);
-        let hidden = self
-            .displays
-            .iter()
-            .filter(|one| one.why_not_checked == Some(WhyNoDisplays::RetakeNeeded));
-        let checked = figures.displays.map_or((0, 0), |ratio| (ratio.count, ratio.of));
-        let (found, agreed) = hidden.fold(checked, |(count, of), one| {
-            (
-                count.saturating_add(one.found.min(one.agreed)),
-                of.saturating_add(one.agreed),
-            )
-        });
-        // The report lacks the weights of targets. So this takes two parts out of the mean, and puts the others in.
-        let kept = [
-            figures.price_compliance,
-            figures.planogram_compliance,
-            figures.share_targets,
-        ];
-        let [old, new] = [
-            [figures.availability, figures.displays],
-            [stock, Ratio::some(found, agreed)],
-        ];
-        let parts = |two: [Option<Ratio>; 2]| kept.iter().chain(&two).flatten().count().max(1) as f64;
-        let sum = |two: [Option<Ratio>; 2]| two.iter().flatten().map(|ratio| ratio.share).sum::<f64>();
-        Some(rounded(
-            ((score * parts(old) - sum(old) + sum(new)) / parts(new)).clamp(0.0, 1.0),
-        ))
-    }
-
     /// How many questions and requests for another photo have no answer.
     pub fn unanswered(&self) -> u32 {
         let questions = self.questions.iter().map(|one| &one.answer);
         count(
             questions
                 .chain(self.retakes.iter().map(|one| &one.answer))
+                .chain(self.requests.iter().map(|request| &request.answer))
                 .filter(|answer| answer.is_none()),
         )
     }

@@ -13,6 +13,7 @@ use super::layout::Layout;
 use super::likeness::Likeness;
 use super::moves::moves;
 use super::packs::{self, ListedPack};
+use super::panorama::Panoramas;
 use super::planogram::{Fit, is_upside_down};
 use super::recognition::Recognition;
 use super::rules::Rules;
@@ -21,7 +22,7 @@ use super::stock::Check;
 use super::unknown::Unknown;
 use super::{
     Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Sections, Store, Warning, displays,
-    prices, products, questions, retakes, shares, warnings,
+    prices, products, questions, retakes, shares, stands, warnings,
 };
 
 impl Report {
@@ -46,7 +47,7 @@ impl Report {
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
         Likeness::weigh(photos, &mut shelves, basis.index, &listed, &visit.last);
-        let recognition = Recognition::new(photos, &shelves);
+        let recognition = Recognition::new(photos, &shelves, visit);
         recognition.withhold(&mut shelves);
         let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
         if !unusable.is_empty() {
@@ -67,6 +68,8 @@ impl Report {
         questions::apply(visit, photos, &mut shelves, basis.index);
         let retakes = retakes::retakes(photos, &shelves, &overlaps, visit, texts);
 
+        let panoramas = Panoramas::new(photos, &shelves, visit);
+        stands::add(&mut shelves, &panoramas);
         let layout = Layout::new(&shelves);
         let planograms = store
             .planograms
@@ -82,10 +85,10 @@ impl Report {
             .filter_map(|plan| Fit::new(plan, &layout, catalogue));
         let fits: Vec<Fit> = fits.collect();
         let in_place: BTreeMap<ItemRef, &str> = fits.iter().flat_map(|fit| fit.in_place(&layout)).collect();
-        let scene = Scene::new(&shelves, &recognition, catalogue, &in_place, layout);
+        let scene = Scene::new(&shelves, &recognition, catalogue, &in_place, layout, &panoramas);
         let rules = Rules::new(catalogue, &store, visit.day, scene.by_sku.keys().copied());
 
-        let sections = Sections::new(&scene, photos, &overlaps, visit);
+        let (sections, mut requests) = Sections::new(&scene, photos, &overlaps, visit, texts);
         let unknown = Unknown::all(&scene, &rules);
         let check = Check {
             scene: &scene,
@@ -106,14 +109,24 @@ impl Report {
         let (prices, prices_not_checked) = prices::checks(&scene, photos, &rules, &moves);
         let planograms: Vec<_> = fits.iter().map(|fit| fit.check(&scene)).collect();
         let is_compared = |name: &&String| planograms.iter().any(|check| check.planogram == **name);
-        let shares = shares::shares(&scene, scene.counted(), &overlaps);
+        let on_shelves = scene
+            .counted()
+            .filter(|pack| visit.scene_of(photos[pack.at.photo as usize]) != SceneKind::Display);
+        let mut shares = shares::shares(&scene, on_shelves, &overlaps);
+        // A part of a shelf neither reaches nor misses a target.
+        shares
+            .iter_mut()
+            .filter(|share| sections.is_part(&share.category))
+            .for_each(|share| share.target = None);
         if let Some((list, recognised)) = list {
             *list = packs::list(&scene, &recognised, photos, visit, &sections, &shares);
         }
-        let displays = displays::checks(photos, &shelves, &rules, &retakes, complete);
-        let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &displays, &scene);
+        let search = displays::Search::new(photos, &shelves, &retakes, complete);
+        let (displays, promotions) = search.check(&rules, catalogue, (&visit.answers, texts), &mut requests);
+        let all_displays = [&displays[..], &promotions].concat();
+        let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &all_displays, &scene);
         let is_unknown = |one: &Warning| matches!(one.problem, Problem::UnknownStore { .. });
-        if !complete || warnings.iter().any(is_unknown) {
+        if !complete || sections.has_part() || warnings.iter().any(is_unknown) {
             figures.perfect_store = None;
         }
 
@@ -148,6 +161,9 @@ impl Report {
                 texts,
             ),
             retakes,
+            requests,
+            promotions,
+            panoramas: Vec::new(),
             figures,
             shares,
             prices,
@@ -174,9 +190,11 @@ impl Report {
                 .map(|(photo, shelf)| PhotoShelf::new(photo, visit, shelf))
                 .collect(),
         };
+        report.panoramas = panoramas.all;
         report.products = products::mentioned(&report, catalogue);
         report.add_assortment(basis.index, true);
-        report.figures.perfect_store_at_least = report.score_at_least();
+        report.must_stock = Some(report.stock());
+        report.add_bounds(catalogue, &store);
         report.all_checked = report.has_checked_all();
         report
     }

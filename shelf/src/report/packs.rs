@@ -5,7 +5,7 @@ use crate::shelf::{Candidate, Facing, ItemRef, Shelf};
 use crate::visit::{Photo, SceneKind, Visit};
 
 use super::scene::{Pack, Scene};
-use super::{SURE, Sections, Share};
+use super::{SURE, Section, Sections, Share};
 
 /// One pack on one photo.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,10 +80,13 @@ pub(super) fn list(
         let before = before.find(|one| one.area == facing.area);
         let mut objects = photo.seen().into_iter().flat_map(|seen| &seen.objects);
         let (category, kind) = (pack.category.unwrap_or_default(), visit.scene_of(photo));
-        let has_section = sections
+        let section = sections
             .photographed
             .iter()
-            .any(|one| one.category == category && one.scene == kind);
+            .find(|section| section.category == category && section.scene == kind);
+        let shares = section
+            .filter(|_| kind == SceneKind::Display)
+            .map_or(shares, |section| &section.shares);
         let mut name = PackName::of(facing);
         name.brand = pack.brand.map(str::to_owned).or(name.brand);
         ListedPack {
@@ -96,7 +99,7 @@ pub(super) fn list(
                 && facing.counts_in_shares()
                 && shares.iter().any(|share| share.category == category),
             category: category.to_owned(),
-            scene: if has_section { kind } else { SceneKind::Other },
+            scene: section.map_or(SceneKind::Other, Section::stands_for),
             is_doubtful: (name.sku.is_some() || name.brand.is_some()) && name.confidence < SURE,
             name,
             recognised: before.map(PackName::of),

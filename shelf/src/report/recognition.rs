@@ -1,7 +1,7 @@
 //! Judges how well the packs on each photo were recognised. Start with [`Recognition::new`].
 
 use crate::shelf::{Facing, Fault, Shelf};
-use crate::visit::{Outcome, Photo};
+use crate::visit::{Outcome, Photo, SceneKind, Visit};
 
 /// A visit needs a product or brand for at least this percentage of its facings. The bound is low, because a catalogue
 /// may have only the customer's own products.
@@ -18,7 +18,7 @@ const COVERED_LEAST: f64 = 10.0;
 const PRODUCTS_LEAST: usize = 80;
 const FACINGS_LEAST: usize = 6;
 /// A pack matches no picture if its best candidate has less than this probability, in percent.
-const NO_MATCH_BELOW: u8 = 25;
+const NO_MATCH_BELOW: u8 = 50;
 
 /// How the packs of a photo were found and named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,9 +61,15 @@ impl Method {
 
 impl Recognition {
     /// `shelves` holds what was recognised on `photos`.
-    pub fn new(photos: &[&Photo], shelves: &[Option<Shelf>]) -> Recognition {
+    pub fn new(photos: &[&Photo], shelves: &[Option<Shelf>], visit: &Visit) -> Recognition {
         let methods: Vec<_> = photos.iter().map(|photo| Method::of(photo)).collect();
-        let facings = shelves.iter().flatten().flat_map(|shelf| &shelf.facings);
+        // A poster or a competitor's stand says nothing about how well the shelves were recognised.
+        let shelves = shelves.iter().zip(photos).map(|(shelf, photo)| {
+            shelf
+                .as_ref()
+                .filter(|_| visit.scene_of(photo) != SceneKind::Display)
+        });
+        let facings = shelves.clone().flatten().flat_map(|shelf| &shelf.facings);
         let has_pictures = methods.contains(&Some(Method::Pictures));
         let least = if has_pictures {
             NAMED_WITH_PICTURES_LEAST
@@ -72,7 +78,7 @@ impl Recognition {
         };
         let names_enough = has_percent(facings, least, is_named);
         let mut poor = Vec::new();
-        for (photo, (shelf, method)) in (0..).zip(shelves.iter().zip(&methods)) {
+        for (photo, (shelf, method)) in (0..).zip(shelves.zip(&methods)) {
             let (Some(shelf), Some(method)) = (shelf, method) else {
                 continue;
             };

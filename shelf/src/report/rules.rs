@@ -6,6 +6,7 @@ use jiff::civil::Date;
 
 use crate::catalogue::{Catalogue, DisplayRule, MustStock, Period, PriceRule, Scope, Store};
 use crate::price::Price;
+use crate::shelf::Display;
 
 /// What must be in the store, what it should cost, and how many displays were agreed. If several rules apply to a
 /// product or brand, the rule with the narrowest scope wins. If the scopes are equal, the rule that began last wins.
@@ -16,9 +17,8 @@ pub struct Rules<'a> {
     prices: BTreeMap<&'a str, &'a PriceRule>,
     /// True if a price is agreed for any product.
     has_prices: bool,
-    /// The displays that were agreed, by brand. The empty key stands for all other brands. Rules for 0 displays are
-    /// left out.
-    pub displays: BTreeMap<&'a str, &'a DisplayRule>,
+    /// The displays that were agreed, by their [subject](DisplayRule::subject). Rules for 0 displays are left out.
+    pub displays: BTreeMap<(&'a str, &'a str), &'a DisplayRule>,
 }
 
 impl<'a> Rules<'a> {
@@ -49,7 +49,15 @@ impl<'a> Rules<'a> {
             day,
         );
         let must_stock = must_stock.all();
-        let mut displays = displays.all();
+        let mut valid = Vec::from_iter(
+            (0..)
+                .zip(displays.scopes.iter().rev())
+                .flat_map(|(rank, rules)| rules.iter().map(move |rule| (rank, rule))),
+        );
+        valid.retain(|(_, rule)| rule.period.contains(day));
+        valid.sort_by_key(|(rank, rule)| (*rank, rule.period.from));
+        let mut displays = BTreeMap::new();
+        displays.extend(valid.into_iter().map(|(_, rule)| (rule.subject(), rule)));
         displays.retain(|_, rule| rule.displays > 0);
         let mut all_prices = prices.scopes.iter().copied().flatten();
         let has_prices = all_prices.any(|rule| rule.period.contains(day));
@@ -66,6 +74,20 @@ impl<'a> Rules<'a> {
     /// True if nothing is agreed for this store and day.
     pub fn are_none(&self) -> bool {
         self.must_stock.is_empty() && self.displays.is_empty() && !self.has_prices
+    }
+
+    /// The agreement for which a display counts.
+    pub fn display_rule(&self, display: &Display) -> Option<&'a DisplayRule> {
+        let find = |subject| {
+            self.displays
+                .values()
+                .copied()
+                .find(|rule| rule.subject() == subject)
+        };
+        match &display.material {
+            Some(material) => find((material.as_str(), "")),
+            None => find(("", display.brand.as_deref().unwrap_or_default())).or_else(|| find(("", ""))),
+        }
     }
 
     /// The agreed price of a product.

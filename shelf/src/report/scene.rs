@@ -7,6 +7,7 @@ use crate::price::Price;
 use crate::shelf::{Facing, ItemRef, Shelf};
 
 use super::layout::Layout;
+use super::panorama::Panoramas;
 use super::recognition::Recognition;
 use super::unknown::SURE;
 
@@ -21,6 +22,7 @@ pub struct Scene<'a> {
     /// out.
     pub by_sku: BTreeMap<&'a str, Vec<ItemRef>>,
     pub layout: Layout<'a>,
+    pub panoramas: &'a Panoramas,
 }
 
 /// A facing with what the catalogue says about its product.
@@ -35,7 +37,7 @@ pub struct Pack<'a> {
     pub brand: Option<&'a str>,
     pub manufacturer: Option<&'a str>,
     /// The category on whose shelf the facing stands: that of its product or brand, else that of the nearest facing on
-    /// the photo whose category is known. `None`: no category on the photo is known.
+    /// the joined photos whose category is known. `None`: none is.
     pub category: Option<&'a str>,
 }
 
@@ -48,6 +50,7 @@ impl<'a> Scene<'a> {
         catalogue: &'a Catalogue,
         planned: &BTreeMap<ItemRef, &'a str>,
         layout: Layout<'a>,
+        panoramas: &'a Panoramas,
     ) -> Scene<'a> {
         let mut products: BTreeMap<&str, Option<&Product>> = BTreeMap::new();
         let mut packs: Vec<Vec<Pack>> = Vec::with_capacity(shelves.len());
@@ -64,6 +67,14 @@ impl<'a> Scene<'a> {
         }
         add_brands(&mut packs, catalogue);
         packs.iter_mut().for_each(|photo| spread_categories(photo));
+        // A photo on which recognition has failed may show anything.
+        let is_clear = |photo: u32| {
+            !recognition.is_poor(photo)
+                && shelves[photo as usize]
+                    .as_ref()
+                    .is_some_and(|shelf| shelf.faults.is_empty())
+        };
+        borrow_categories(&mut packs, panoramas, catalogue, is_clear);
         let mut by_sku: BTreeMap<&str, Vec<ItemRef>> = BTreeMap::new();
         for pack in packs.iter().flatten().filter(|pack| pack.counts()) {
             if let Some(sku) = pack.sku {
@@ -77,6 +88,7 @@ impl<'a> Scene<'a> {
             packs,
             by_sku,
             layout,
+            panoramas,
         }
     }
 
@@ -182,5 +194,46 @@ fn spread_categories(photo: &mut [Pack]) {
             (pack.facing.row.abs_diff(source.facing.row), x.abs_diff(source_x))
         });
         pack.category = nearest.and_then(|source| source.category);
+    }
+}
+
+/// Gives a photo of nothing but unknown packs the category of the nearest pack on its panorama, or else the catalogue's
+/// only one. Otherwise a competitor's bay would count only if the rep got one of our packs onto the same photo.
+fn borrow_categories<'a>(
+    packs: &mut [Vec<Pack<'a>>],
+    panoramas: &Panoramas,
+    catalogue: &'a Catalogue,
+    is_clear: impl Fn(u32) -> bool,
+) {
+    let lacks = |photo: &[Pack]| {
+        photo
+            .first()
+            .is_some_and(|pack| pack.category.is_none() && is_clear(pack.at.photo))
+    };
+    if !packs.iter().any(|photo| lacks(photo)) {
+        return;
+    }
+    let mut categories = catalogue.products.iter().map(|product| product.category.as_str());
+    let only = categories
+        .next()
+        .filter(|first| categories.all(|other| other == *first));
+    let place = |pack: &Pack| panoramas.locate(pack.at.photo, pack.facing.area);
+    let sources = Vec::from_iter(
+        packs
+            .iter()
+            .flatten()
+            .filter_map(|pack| Some((pack.category?, place(pack)?))),
+    );
+    for photo in packs.iter_mut().filter(|photo| lacks(photo)) {
+        let Some((panorama, middle)) = place(&photo[photo.len() / 2]) else {
+            continue;
+        };
+        let joined = sources.iter().filter(|(_, (other, _))| *other == panorama);
+        let category = joined
+            .min_by_key(|(_, (_, area))| area.distance(middle))
+            .map(|(category, _)| *category);
+        photo
+            .iter_mut()
+            .for_each(|pack| pack.category = category.or(only));
     }
 }

@@ -8,16 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use crate::language::Texts;
 use crate::visit::SceneKind::{self, Cooler, Display, Main, Other};
-use crate::visit::{Photo, Visit};
+use crate::visit::{Photo, Verdict, Visit};
 
+use super::bays::{Bay, bays};
+use super::extent::{Extent, Part};
 use super::scene::{Pack, Scene};
-use super::{Overlap, Report, Share, shares};
+use super::{Overlap, PhotoRequest, Report, Share, Subject, shares};
 
 /// A section is forgotten after this many days without a photo: the store may have been rebuilt.
 const KNOWN_DAYS_MAX: i32 = 62;
 /// A smaller section may be a few stray or misnamed packs, and is not handed on.
 const PLACES_LEAST: u32 = 6;
+/// Most brands that a request for the rest of a shelf names.
+const BRANDS_MAX: usize = 4;
 
 /// One category in one scene.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -34,12 +39,67 @@ pub struct Section {
     /// The facings of each product, in a display or a cooler.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub facings: BTreeMap<String, u32>,
-    /// Its shares, if the visit has the category in several scenes. Otherwise they are those of the report.
+    /// Its shares, if it is a display or the visit has the category in several scenes. Otherwise they are those of the report.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub shares: Vec<Share>,
+    /// The bays of a whole shelf.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub bays: Vec<Bay>,
+    /// The id of the visit that last saw all of it.
+    #[serde(skip_serializing_if = "String::is_empty", default)]
+    pub previous: String,
+    /// Set if the photos show only a part of what that visit saw. The whole is then in [`Sections::left_out`].
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub part: Option<Part>,
+    /// Rises by one if the photos show more bays than that visit saw, or others. Only equal series can be compared.
+    #[serde(default)]
+    pub series: u32,
 }
 
 impl Section {
+    /// The scene in whose figures it counts. A part counts in none.
+    pub fn stands_for(&self) -> SceneKind {
+        if self.part.is_some() { Other } else { self.scene }
+    }
+
+    /// Compares it with the last `whole` shelf. `packs` are those of its bays. If it is a part, this asks for the rest.
+    fn follow(
+        &mut self,
+        whole: &Section,
+        packs: &[Vec<&Pack>],
+        visit: &Visit,
+        texts: &Texts,
+    ) -> Option<PhotoRequest> {
+        // An earlier version has no bays, and has counted in another way.
+        let extent = if whole.bays.is_empty() {
+            Extent::Different
+        } else {
+            Extent::of(packs, self.places, whole)
+        };
+        self.previous.clone_from(&whole.visit);
+        self.series = whole
+            .series
+            .wrapping_add(matches!(extent, Extent::Different).into());
+        let Extent::Part(part) = extent else { return None };
+        let brands = BTreeSet::from_iter(
+            part.missing
+                .iter()
+                .flat_map(|bay| &whole.bays[*bay as usize].brands),
+        );
+        let subject = Subject::Shelf {
+            scene: self.scene,
+            category: self.category.clone(),
+            seen: part.seen,
+            bays: part.bays,
+            brands: brands.into_iter().take(BRANDS_MAX).cloned().collect(),
+        };
+        let request = PhotoRequest::new(subject, &visit.answers, texts);
+        if request.verdict() != Some(Verdict::Wrong) {
+            (self.part, self.bays) = (Some(part), Vec::new());
+        }
+        Some(request)
+    }
+
     /// True if photos with these products show this cooler too: most of what stood only there, if anything did.
     fn is_among(&self, seen: &BTreeSet<&str>) -> bool {
         let found = self.facings.keys().filter(|sku| seen.contains(sku.as_str()));
@@ -61,7 +121,14 @@ fn find<'a>(all: &'a [Section], scene: SceneKind, category: &str) -> Option<&'a 
 }
 
 impl Sections {
-    pub(super) fn new(scene: &Scene, photos: &[&Photo], overlaps: &[Overlap], visit: &Visit) -> Sections {
+    /// Also returns the requests for the rest of shelves.
+    pub(super) fn new(
+        scene: &Scene,
+        photos: &[&Photo],
+        overlaps: &[Overlap],
+        visit: &Visit,
+        texts: &Texts,
+    ) -> (Sections, Vec<PhotoRequest>) {
         let mut left_out = visit.known_sections.clone();
         left_out.retain(|one| (visit.day - one.day).get_days() <= KNOWN_DAYS_MAX);
         let photo = |pack: &Pack| photos[pack.at.photo as usize];
@@ -70,7 +137,7 @@ impl Sections {
             let key = (pack.category.unwrap_or_default(), visit.scene_of(photo(pack)));
             all.entry(key).or_default().push(pack);
         }
-        let mut photographed = Vec::new();
+        let (mut photographed, mut requests) = (Vec::new(), Vec::new());
         for (&(category, kind), packs) in &all {
             let mut section = Section {
                 scene: kind,
@@ -79,13 +146,22 @@ impl Sections {
                 places: places(packs, scene),
                 ..Section::default()
             };
+            let mut is_rebuilt = false;
+            if kind != Display {
+                let by_bay: Vec<_>;
+                (section.bays, by_bay) = bays(packs, scene.panoramas).into_iter().unzip();
+                let request = find(&left_out, kind, category)
+                    .and_then(|whole| section.follow(whole, &by_bay, visit, texts));
+                is_rebuilt = request.is_some() && section.part.is_none();
+                requests.extend(request);
+            }
             // Photos on which no category is known may show any shelf.
             let may_be = |one: &&Section| one.category == category || (category.is_empty() && all.len() == 1);
             let is_larger = |one: &Section| one.scene == Main && one.places / 2 > section.places;
             let is_named = packs
                 .iter()
                 .any(|pack| visit.scenes.contains_key(&photo(pack).job));
-            if visit.closed && !is_named && left_out.iter().filter(may_be).any(is_larger) {
+            if visit.closed && !is_named && !is_rebuilt && left_out.iter().filter(may_be).any(is_larger) {
                 section.scene = Other;
             }
             for sku in packs
@@ -95,7 +171,7 @@ impl Sections {
             {
                 *section.facings.entry(sku.clone()).or_default() += 1;
             }
-            if all.keys().any(|other| other.0 == category && other.1 != kind) {
+            if kind == Display || all.keys().any(|other| other.0 == category && other.1 != kind) {
                 section.shares = shares::shares(scene, packs.iter().copied(), overlaps);
             }
             if section.scene == Main {
@@ -108,11 +184,28 @@ impl Sections {
             }
             photographed.push(section);
         }
-        left_out.retain(|one| find(&photographed, one.scene, &one.category).is_none());
-        Sections {
-            photographed,
-            left_out,
-        }
+        left_out.retain(|whole| {
+            find(&photographed, whole.scene, &whole.category).is_none_or(|new| new.part.is_some())
+        });
+        (
+            Sections {
+                photographed,
+                left_out,
+            },
+            requests,
+        )
+    }
+
+    /// True if the photos show only a part of some shelf.
+    pub fn has_part(&self) -> bool {
+        self.photographed.iter().any(|section| section.part.is_some())
+    }
+
+    /// True if they show only a part of a shelf of this category.
+    pub(super) fn is_part(&self, category: &str) -> bool {
+        self.photographed
+            .iter()
+            .any(|section| section.part.is_some() && section.category == category)
     }
 
     /// True if the photos show packs, but neither a main shelf nor a cooler.
@@ -124,7 +217,7 @@ impl Sections {
                 .all(|one| matches!(one.scene, Display | Other))
     }
 
-    /// True if the product's place is in a scene that the visit has left out. Its absence then says nothing.
+    /// True if the product's place is in a scene or a bay that the visit has left out. Its absence then says nothing.
     pub(super) fn leave_out(&self, sku: &str, category: &str) -> bool {
         let [here, before] =
             [&self.photographed, &self.left_out].map(|all| move |scene| find(all, scene, category));
@@ -132,7 +225,13 @@ impl Sections {
             return true;
         }
         match (here(Main), here(Cooler)) {
-            (Some(_), _) => false,
+            (Some(main), _) => main.part.as_ref().zip(before(Main)).is_some_and(|(part, whole)| {
+                // If no bay is missing, rows are, and the product may stand in any.
+                let mut bays = (0..)
+                    .zip(&whole.bays)
+                    .filter(|(at, _)| part.missing.is_empty() || part.missing.contains(at));
+                bays.any(|(_, bay)| bay.facings.contains_key(sku))
+            }),
             (None, Some(_)) => before(Main).is_some(),
             (None, None) => here(Display).or(here(Other)).is_some() || self.are_aside(),
         }
@@ -167,18 +266,23 @@ impl Report {
         let is_open = !sections.photographed.is_empty()
             && self.figures.perfect_store.is_none()
             && self.unanswered() > 0;
-        sections.are_aside() || !(sections.left_out.is_empty() || is_open)
+        sections.are_aside() || sections.has_part() || !(sections.left_out.is_empty() || is_open)
     }
 
-    /// The shares of each section. A report of an earlier version has only main shelves.
-    pub fn shares_by_scene(&self) -> Vec<(SceneKind, &[Share])> {
+    /// The shares of each section. `None` stands for the main shelf of a report from before sections.
+    pub fn shares_by_section(&self) -> Vec<(Option<&Section>, &[Share])> {
         let sections = &self.sections.photographed;
-        let mut all = Vec::new();
-        for whole in self.shares.chunk_by(|one, next| one.category == next.category) {
-            match Vec::from_iter(sections.iter().filter(|one| one.category == whole[0].category)).as_slice() {
-                [] => all.push((Main, whole)),
-                [only] => all.push((only.scene, whole)),
-                several => all.extend(several.iter().map(|one| (one.scene, &one.shares[..]))),
+        let with_own = sections.iter().filter(|section| !section.shares.is_empty());
+        let mut all = Vec::from_iter(with_own.map(|section| (Some(section), &section.shares[..])));
+        for shares in self
+            .shares
+            .chunk_by(|share, next| share.category == next.category)
+        {
+            let mut same = sections
+                .iter()
+                .filter(|section| section.category == shares[0].category);
+            if let (only, None) = (same.next(), same.next()) {
+                all.push((only, shares));
             }
         }
         all
@@ -201,7 +305,7 @@ impl Report {
         }
         // Packs without a category are a section only if the catalogue has no categories.
         let has_categories = self.assortment.iter().any(|one| !one.category.is_empty());
-        all.retain(|one| matches!(one.scene, Main | Cooler) && one.places >= PLACES_LEAST);
+        all.retain(|one| matches!(one.stands_for(), Main | Cooler) && one.places >= PLACES_LEAST);
         all.retain(|one| !(has_categories && one.category.is_empty()));
         for section in &mut all {
             section.visit.clone_from(&self.visit);

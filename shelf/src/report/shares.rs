@@ -193,7 +193,7 @@ fn pixels(pack: &Pack) -> u64 {
 pub fn targets_reached(shares: &[Share], targets: &[Target]) -> Option<(Ratio, f64)> {
     let brands: BTreeMap<(&str, &str), Ratio> = shares
         .iter()
-        .filter(|share| share.kind == ShareKind::Brand)
+        .filter(|share| share.target.is_some())
         .map(|share| ((share.category.as_str(), share.name.as_str()), share.facings))
         .collect();
     let (mut reached, mut all) = ((0, 0), (0, 0));

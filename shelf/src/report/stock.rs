@@ -260,6 +260,7 @@ impl<'a> Stock<'a> {
         MustStockCounts {
             total: total as u32,
             present: self.present,
+            on_word: 0,
             missing: self.missing,
             asked: self.open.len() as u32,
             not_checked: self.not_checked.len() as u32,

@@ -11,6 +11,7 @@ use super::*;
 
 mod corrections;
 mod displays;
+mod extent;
 mod honest;
 mod names;
 mod questions;

@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::price::Price;
+use crate::visit::Verdict;
 
-use super::{Region, Report, WhyNoDisplays};
+use super::{Bound, Presence, Region, Report, WhyNoDisplays};
 
 /// What a report says about the store's must-stock products. Each is in exactly one of the four groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +13,9 @@ pub struct MustStockCounts {
     pub total: u32,
     /// Seen on a photo, or confirmed by the rep. Availability leaves out those whose absence would not have been noticed.
     pub present: u32,
+    /// How many of the present ones no photo shows.
+    #[serde(default)]
+    pub on_word: u32,
     pub missing: u32,
     /// The products of open questions.
     pub asked: u32,
@@ -19,6 +23,16 @@ pub struct MustStockCounts {
 }
 
 impl MustStockCounts {
+    /// `None` if the store must stock nothing.
+    pub fn bound(self) -> Option<Bound> {
+        (self.total > 0).then(|| Bound {
+            count: self.present,
+            on_word: self.on_word,
+            open: self.open(),
+            of: self.total,
+        })
+    }
+
     /// The products that are neither found nor missing.
     pub fn open(self) -> u32 {
         self.asked.saturating_add(self.not_checked)
@@ -98,7 +112,7 @@ pub enum WhyNoPrice {
 impl Report {
     /// [`Report::must_stock`], also for reports from before that field.
     pub fn stock(&self) -> MustStockCounts {
-        self.must_stock.unwrap_or_else(|| {
+        let counts = self.must_stock.unwrap_or_else(|| {
             let [present, missing] = [self.figures.availability, self.figures.out_of_stock]
                 .map(|ratio| ratio.map_or(0, |ratio| ratio.count));
             let asked = self.questions.iter().filter(|one| one.answer.is_none()).count() as u32;
@@ -112,13 +126,38 @@ impl Report {
                 missing,
                 asked,
                 not_checked,
+                on_word: 0,
             }
-        })
+        });
+        let on_word = self
+            .questions
+            .iter()
+            .filter(|question| self.is_on_word(&question.sku))
+            .count();
+        MustStockCounts {
+            on_word: counts.present.min(on_word as u32),
+            ..counts
+        }
+    }
+
+    /// True if the product counts as present only because the rep has said so, without pointing to a pack.
+    pub fn is_on_word(&self, sku: &str) -> bool {
+        let answer = self
+            .questions
+            .iter()
+            .find(|question| question.sku == sku)
+            .and_then(|question| question.answer.as_ref());
+        let mut listed = self.assortment.iter().filter(|product| product.sku == sku);
+        answer.is_some_and(|answer| answer.verdict == Verdict::Yes)
+            && listed.any(|product| product.status == Presence::Present && product.facings == 0)
     }
 
     /// Whether nothing is left open. See [`Report::all_checked`].
     pub(super) fn has_checked_all(&self) -> bool {
-        let mut displays = self.displays.iter().filter_map(|check| check.why_not_checked);
+        let mut displays = self
+            .all_displays()
+            .filter(|check| check.on_word == 0)
+            .filter_map(|check| check.why_not_checked);
         let figures = &self.figures;
         let measured = [
             figures.availability,
@@ -131,6 +170,7 @@ impl Report {
             && self.warnings.is_empty()
             && self.questions.iter().all(|question| question.answer.is_some())
             && self.retakes.iter().all(|retake| retake.answer.is_some())
+            && !self.sections.has_part()
             && self.not_checked.is_empty()
             && self.prices_not_checked.is_empty()
             && self.planograms_not_checked.is_empty()

@@ -103,7 +103,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-tests",
-        "core needs pricer proto scheduler service shelf-service sim tidy world",
+        "core needs photos pricer proto scheduler service shelf shelf-service sim tidy world",
     ),
 ];
 

@@ -158,7 +158,7 @@ fn ten_visits_of_twelve_photos_cost_what_they_did() {
         (Requests, 1_617),
         (Entries, 1_212),
         (Records, 7_680),
-        (Bytes, 1_760_673),
+        (Bytes, 1_865_166),
     ];
     assert_costs(expected, async |app, number| {
         let (visit, mut rng) = (format!("v{number}"), SmallRng::seed_from_u64(number));

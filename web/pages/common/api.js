@@ -59,7 +59,7 @@ export function actFor(person, listener) {
  * @param {string} url
  */
 export function withPerson(url) {
-  return ownPerson ? url + path`?person=${ownPerson.environment}/${ownPerson.name}` : url;
+  return ownPerson ? url + (url.includes("?") ? "&" : "?") + path`person=${ownPerson.environment}/${ownPerson.name}` : url;
 }
 
 /**

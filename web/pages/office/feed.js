@@ -32,14 +32,14 @@ import { SCENES } from "./words.js";
  */
 
 const VISITS_MAX = 12;
-/** Photos come in their full size, so a visit shows few. Its report has all. */
+/** How many photos a visit shows. Its report has all. */
 const PHOTOS_MAX = 4;
 const STORES_MAX = 6;
 const REFRESH_MS = 10_000;
 /** @type {Record<string, string>} */
 const STATES = { open: "Open", working: "Reading", complete: "Finished", partial: "Left open" };
 /** This page is in English, whatever the browser's language is. */
-const STOCK = { found: "found", missing: "missing", open: "open", of: "of" };
+const STOCK = { found: "found", onWord: "on the rep’s word", missing: "missing", open: "open", of: "of" };
 
 /** @param {Visit} visit */
 function storeOf({ store, store_name }) {
@@ -101,6 +101,7 @@ function Summary({ visit }) {
       <span class="badge ${toneOf(state, findings)}">${state === "complete" && findings?.unanswered ? `${findings.unanswered} to answer` : STATES[state]}</span>
     </div>
     ${findings && findings.of > 0 && html`<p>${stockText(findings, STOCK)}${typeof score === "number" && ` · score ${percent(score)}`}</p>`}
+    ${findings?.part_of_shelf && html`<small>Only a part of the shelf. The last whole one still counts.</small>`}
     ${others.length > 0 &&
     html`<p class="notice bad">Same photo as in ${others.map((other, at) => html`${at > 0 && ", "}<a href=${link({ visit: other })}>visit ${other}</a>`)}</p>`}`;
 }
@@ -116,7 +117,7 @@ function Photos({ visit }) {
   if (!photos.length) return value && html`<small>No uploaded photo is kept.</small>`;
   const words = [counted(photos.length, "photo"), bad && `${bad} to take again`, ...new Set(photos.map(({ scene }) => scene && SCENES[scene]))];
   return html`<a class="strip" href=${link({ visit: visit.id })}>
-    ${photos.slice(0, PHOTOS_MAX).map(({ id }) => html`<img key=${id} class="photo" loading="lazy" decoding="async" alt="" src=${withPerson(photoUrl(visit.id, id))} />`)}
+    ${photos.slice(0, PHOTOS_MAX).map(({ id }) => html`<img key=${id} class="photo" loading="lazy" decoding="async" alt="" src=${withPerson(`${photoUrl(visit.id, id)}?size=tiny`)} />`)}
     <small>${words.filter(Boolean).join(" · ")}</small>
   </a>`;
 }

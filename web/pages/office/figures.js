@@ -33,7 +33,7 @@ export function formatsOf(name, currency = "") {
  */
 export function nameOf({ key, names }, dimension) {
   const value = key[dimension];
-  return names[dimension] || (dimension === "task" && TASKS[value]) || (dimension === "scene" && SCENES[value]) || value || "Not known";
+  return names[dimension] || (dimension === "task" && TASKS[value]) || (dimension === "scene" && SCENES[value]) || value || (dimension === "material" ? "Any display" : "Not known");
 }
 
 /**
@@ -73,14 +73,16 @@ export function figureTitle(name, about) {
  * @param {Props} props
  * @param {Figure} figure
  */
-function basisOf({ question, row, name }, { count: part, of, open }) {
+function basisOf({ question, row, name }, { count: part, of, open = 0, on_word = 0 }) {
   const about = { ...question.filters, ...row.key };
   const countsStores = FIGURES[name].unit[0] === "check" && about.product !== undefined && about.store === undefined;
   const [one, several] = countsStores && question.view !== "repeated" ? ["store", "stores"] : FIGURES[name].unit;
   const all = `${count(of)} ${of === 1 ? one : several}`;
-  if (!open) return `${part === undefined ? "from" : `${count(part)} of`} ${all}`;
-  const known = part === undefined ? `${count(of - open)} scored` : FIGURES[name].better < 0 ? `${count(part - open)} missing` : `${count(part)} found`;
-  return `${known}, ${count(open)} open, of ${all}`;
+  if (!open && !on_word) return `${part === undefined ? "from" : `${count(part)} of`} ${all}`;
+  const [good, unknown] = FIGURES[name].words ?? ["found", "open"];
+  const known = part === undefined ? `${count(of - open)} scored` : FIGURES[name].better < 0 ? `${count(part - open)} missing` : `${count(part - on_word)} ${good}`;
+  const said = `${count(on_word)} ${part === undefined ? "partly " : FIGURES[name].better < 0 ? "there " : ""}on the rep’s word`;
+  return [known, on_word && said, open && `${count(open)} ${unknown}`, `of ${all}`].filter(Boolean).join(", ");
 }
 
 /**
@@ -124,16 +126,14 @@ export function Value({ row, name }) {
 export function Change({ question, row, name }) {
   const compared = row.figures[name]?.same_stores;
   if (!compared) return null;
-  const { change, before, open_before, of } = compared;
+  const { change, before } = compared;
   const { isPrice, better } = FIGURES[name];
   const size = (Math.abs(isPrice && before ? change / before : change) * 100).toFixed(1);
   if (!Number(size)) return html`<span class="badge change">no change</span>`;
   const about = { ...question.filters, ...row.key };
   // A row does not say whose brand it is, so its gain is neither good nor bad.
-  const isOurs = name !== "share" || about.own === "true" || (about.own ?? about.brand ?? about.product) === undefined;
-  // What was open before may have been there all along.
-  const isSure = Math.abs(change) > open_before / of + 1e-5;
-  const tone = !better || !isOurs ? "info" : change * better < 0 ? "bad" : isSure ? "good" : "info";
+  const isOurs = !["share", "presence"].includes(name) || about.own === "true" || (about.own ?? about.brand ?? about.product) === undefined;
+  const tone = !better || !isOurs ? "info" : change * better < 0 ? "bad" : "good";
   return html`<span class="badge change ${tone}" title="Against the ${question.period} before, in the same stores">
     ${change > 0 ? "+" : "−"}${size}${isPrice ? "%" : " pts"}
   </span>`;

@@ -8,7 +8,7 @@ import { nameOf } from "./figures.js";
 import { allRows } from "./insight.js";
 import { TREND, firstDay, lastDay, periodName } from "./periods.js";
 import { Name, pageOf } from "./tables.js";
-import { COMMON, DIMENSIONS } from "./words.js";
+import { DIMENSIONS, filtersOf } from "./words.js";
 
 /** @import { Question } from "./insight.js" */
 
@@ -59,13 +59,14 @@ export function PeriodPicker({ question: { period, to }, newest }) {
   </div>`;
 }
 
-/** @param {{question: Question, extra?: string[]}} props `extra` names the filters that only this view has. */
-export function Filters({ question, extra = [] }) {
-  const dimensions = [...COMMON, ...extra].filter((name) => name in DIMENSIONS);
+/** @param {{question: Question}} props */
+export function Filters({ question }) {
+  const names = filtersOf(question.view);
+  const dimensions = names.filter((name) => name in DIMENSIONS);
   const owners = [[undefined, "All"], ["true", "Ours"], ["false", "Others"]];
   return html`<div class="row filters" role="group" aria-label="Filters">
     ${dimensions.map((dimension) => html`<${Filter} key=${dimension} question=${question} dimension=${dimension} />`)}
-    ${extra.includes("own") && html`<${Segments} label="Whose products" name="own" chosen=${question.filters.own} choices=${owners} />`}
+    ${names.includes("own") && html`<${Segments} label="Whose products" name="own" chosen=${question.filters.own} choices=${owners} />`}
   </div>`;
 }
 

@@ -7,7 +7,7 @@ import { encode } from "./address.js";
 /** @import { Period } from "./periods.js" */
 
 /** @typedef {{value: number, before: number, change: number, of: number, open: number, open_before: number}} Comparison */
-/** @typedef {{value: number, count?: number, of: number, open?: number, target?: number, same_stores?: Comparison, review?: Estimate}} Figure */
+/** @typedef {{value: number, count?: number, of: number, open?: number, on_word?: number, target?: number, same_stores?: Comparison, review?: Estimate}} Figure */
 /** @typedef {{status: string, answers: number, unclear: number, value?: number, low?: number, high?: number, coverage?: number}} Estimate */
 /** @typedef {{product: string, name: string, missed: number, confused: number, claimed: number, help: string}} Mistake */
 /** @typedef {{period: string, key: Record<string, string>, names: Record<string, string>, figures: Record<string, Figure | undefined>}} Row */
@@ -87,9 +87,15 @@ export function forgetAnswers() {
 function withBounds(answer) {
   const ending = /_at_(least|most)$/;
   for (const bound of answer.figures.filter((name) => ending.test(name))) {
-    for (const { figures } of [...answer.rows, ...answer.changes]) figures[bound.replace(ending, "")] = figures[bound];
+    for (const { figures } of [...answer.rows, ...answer.changes]) {
+      const [plain, shown] = [bound.replace(ending, ""), figures[bound]];
+      // What is open is no change. The plain figure compares only what both periods have checked.
+      if (shown?.same_stores?.open || shown?.same_stores?.open_before) shown.same_stores = figures[plain]?.same_stores;
+      figures[plain] = shown;
+    }
   }
-  return { ...answer, figures: answer.figures.filter((name) => !ending.test(name)) };
+  // `uncertain` is the same for all brands on a shelf, so people get `doubtful` instead.
+  return { ...answer, figures: answer.figures.filter((name) => !ending.test(name) && name !== "uncertain") };
 }
 
 /**

@@ -16,7 +16,7 @@ import { Review } from "./review.js";
 import { Unvisited } from "./unvisited.js";
 import { View } from "./view.js";
 import { Visit, Visits } from "./visits.js";
-import { COMMON, VIEWS } from "./words.js";
+import { COMMON, VIEWS, filtersOf } from "./words.js";
 
 /** @import { Session } from "../common/session.js" */
 /** @import { Values } from "./address.js" */
@@ -91,15 +91,14 @@ function Figures({ view, address }) {
   }
   const { period, newest } = value;
   const to = address.at && isDay(address.at) ? firstDay(period, address.at) : newest;
-  const extra = VIEWS[view]?.filters ?? [];
-  const question = { view: isOverview ? "distribution" : view, period, from: to, to, filters: only(address, [...COMMON, ...extra]) };
+  const question = { view: isOverview ? "distribution" : view, period, from: to, to, filters: only(address, filtersOf(view)) };
   const isRunning = to === firstDay(period, new Date().toISOString());
   const comparison = `${periodName(period, to)}${isRunning ? " so far" : ""}, against ${periodName(period, firstDay(period, to, -1))}, in the same stores`;
   return html`<header class="head">
       <div><h1>${title}</h1><p class="quiet">${isOverview ? comparison : VIEWS[view].question}</p></div>
       <${PeriodPicker} question=${question} newest=${newest} />
     </header>
-    <${Filters} question=${question} extra=${extra} />
+    <${Filters} question=${question} />
     <${ProblemNotice} problem=${problem} />
     ${isOverview ? html`<${Overview} question=${question} />` : html`<${View} key=${view} question=${question} address=${address} />`}`;
 }

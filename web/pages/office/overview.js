@@ -35,6 +35,7 @@ async function compare(loaded) {
   const totals = {};
   for (const view of Object.keys(VIEWS)) {
     if (loaded.shown.signal.aborted) return undefined;
+    if (VIEWS[view].lacks?.some((name) => name in loaded.question.filters)) continue;
     const question = { ...loaded.question, view };
     const { changes, by, figures } = await ask(question, { by: VIEWS[view].watched, limit: "1" });
     all.push(...changes.slice(0, OF_VIEW_MAX).map((row) => ({ question, row, by, name: figures[0] })));
@@ -74,11 +75,11 @@ export function Overview({ question: asked }) {
     <div class="totals">
       ${totals.map(({ question, rows, figures: [name] }) => {
         const row = rows.find((one) => one.period === to) ?? { key: {}, figures: {} };
-        const doubt = rows.find((one) => one === row)?.figures.uncertain?.count ?? 0;
+        const doubt = rows.find((one) => one === row)?.figures.doubtful?.count ?? 0;
         return html`<section class="card tile" data-figure=${name}>
           <h3><a href=${link({ view: question.view })}>${figureTitle(name, question.filters)}<${Icon} name="next" /></a></h3>
           <${Headline} question=${question} row=${compared?.totals[question.view] ?? row} name=${name} />
-          ${doubt > 0 && html`<p><span class="badge warn">${counted(doubt, "facing")} uncertain</span></p>`}
+          ${doubt > 0 && html`<p><span class="badge warn">${counted(doubt, "facing")} in doubt</span></p>`}
           ${rows.some((one) => one !== row && one.figures[name]) && html`<${Trend} question=${question} rows=${rows} name=${name} />`}
         </section>`;
       })}
@@ -91,7 +92,7 @@ function Mover({ by, ...props }) {
   const { question, row, name } = props;
   const compared = row.figures[name]?.same_stores;
   if (!compared) return null;
-  const { of, open, open_before } = compared;
+  const { of } = compared;
   const before = formatsOf(name, row.key.currency).format(compared.before);
   return html`<li class="card tile">
     <p class="row spread"><small>${FIGURES[name].title}</small><${Change} ...${props} /></p>
@@ -102,7 +103,6 @@ function Mover({ by, ...props }) {
     </p>
     <p class="footing">
       <a class="basis" href=${link(visitsOf(props))} title="Show the visits">${count(of)} ${FIGURES[name].unit[of === 1 ? 0 : 1]} compared</a>
-      ${open + open_before > 0 && html`<small>${count(open)} open, and ${count(open_before)} before</small>`}
     </p>
   </li>`;
 }

@@ -1,4 +1,4 @@
-// One of the five views: its totals, its charts and its tables.
+// One view: its totals, its charts and its tables.
 
 import { html } from "../common/preact.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
@@ -9,7 +9,7 @@ import { ask } from "./insight.js";
 import { firstDay, lastDay, periodName } from "./periods.js";
 import { Download, Groups } from "./tables.js";
 import { GroupTrends, Trend, overTime } from "./trend.js";
-import { COMMON, DIMENSIONS, FIGURES, VIEWS } from "./words.js";
+import { DIMENSIONS, FIGURES, VIEWS, filtersOf } from "./words.js";
 
 /** @import { Values } from "./address.js" */
 /** @import { Question } from "./insight.js" */
@@ -17,7 +17,7 @@ import { COMMON, DIMENSIONS, FIGURES, VIEWS } from "./words.js";
 
 /** @param {string} view */
 function dimensionsOf(view) {
-  return [...COMMON, ...(VIEWS[view].filters ?? [])].filter((name) => name in DIMENSIONS);
+  return filtersOf(view).filter((name) => name in DIMENSIONS);
 }
 
 /**

@@ -102,6 +102,6 @@ export function Visit({ id, canChange }) {
     ${report &&
     html`<p class="quiet">Visit of ${dayName(report.day)}</p>
       ${deleted > 0 && html`<p class="notice">${counted(deleted, "photo")} of this visit ${deleted === 1 ? "is" : "are"} no longer kept.</p>`}
-      <div lang=${language}><${ReportView} report=${report} onCorrected=${canChange ? corrected : undefined} /></div>`}
+      <div lang=${language}><${ReportView} report=${report} showsLast onCorrected=${canChange ? corrected : undefined} /></div>`}
   <//>`;
 }

@@ -12,10 +12,12 @@ export const DIMENSIONS = {
   product: "Product",
   task: "Task",
   scene: "Scene",
+  kind: "Kind",
+  material: "Material",
 };
 
-/** The dimensions that all views have. Their filters stay when the reader changes the view. */
-export const COMMON = Object.keys(DIMENSIONS).filter((name) => name !== "task" && name !== "scene");
+/** The dimensions that most views have. Their filters stay when the reader changes the view. */
+export const COMMON = Object.keys(DIMENSIONS).filter((name) => !["task", "scene", "kind", "material"].includes(name));
 
 /** @type {Record<string, string>} */
 export const SCENES = { main: "Main shelf", display: "Display", cooler: "Cooler" };
@@ -48,6 +50,7 @@ export const TASKS = {
  * @property {"lowest" | "highest" | "key"} sort
  * @property {string} watched The groups in which the overview looks for changes.
  * @property {string[]} [filters] Those that it has beside the common ones.
+ * @property {string[]} [lacks] The common ones that it does not have.
  * @property {List} [list]
  */
 
@@ -92,7 +95,7 @@ export const VIEWS = {
     method:
       "A facing is one pack at the front of a shelf. Each category counts once in each scene of a store, by its latest visit that showed it. " +
       "Packs that were not recognised count as those of others. A target is the mean of the shelves that have one. " +
-      "A facing is uncertain if many packs on its shelf have no sure brand, or if two photos may show it.",
+      "A visit to a part of a shelf does not count. Displays count only if you choose that scene. A facing is in doubt if it may well be of another brand.",
     by: ["category,brand", "region", "store"],
     sort: "key",
     watched: "category,brand",
@@ -101,7 +104,7 @@ export const VIEWS = {
   prices: {
     title: "Prices",
     question: "What do our products and those of competitors cost?",
-    method: "Each store counts once for a product, by the latest price tag that was read. Currencies are never mixed. An offer is neither as agreed nor wrong.",
+    method: "Each store counts once for a product, by the latest price tag that was read. Currencies are never mixed. An offer is neither as agreed nor wrong. An unread price never counts as agreed.",
     by: ["product", "chain", "store"],
     sort: "key",
     watched: "product",
@@ -125,7 +128,28 @@ export const VIEWS = {
       empty: "The reports asked for no action.",
     },
   },
+  displays: {
+    title: "Displays",
+    question: "Are the agreed displays and promotional material there, and whose others are?",
+    method:
+      "Each store counts once for a brand or a material, by its latest visit. An agreement is open until a photo shows it, or the rep answers. " +
+      "Competitors count only where a rep has photographed their displays. Choose a count to see the visits and their photos.",
+    by: ["brand,material", "chain", "store"],
+    sort: "key",
+    watched: "brand",
+    filters: ["own", "kind", "material"],
+    lacks: ["category", "product"],
+  },
 };
+
+/**
+ * The names of a view's filters.
+ * @param {string} view
+ */
+export function filtersOf(view) {
+  const { filters = [], lacks = [] } = VIEWS[view] ?? {};
+  return [...COMMON.filter((name) => !lacks.includes(name)), ...filters];
+}
 
 /**
  * @typedef {object} Meaning
@@ -133,6 +157,7 @@ export const VIEWS = {
  * @property {[string, string]} unit What its denominator counts: one, and several.
  * @property {string} absent Stands where it was not measured.
  * @property {number} better 1 if more is good, -1 if less is, 0 if neither.
+ * @property {[string, string]} [words] What it calls the good ones and the open ones.
  * @property {boolean} [isPrice]
  */
 
@@ -152,14 +177,16 @@ export const FIGURES = {
   checked: { title: "Could be checked", unit: ["due check", "due checks"], absent: "None due", better: 1 },
   share: { title: "Share of shelf", unit: ["facing", "facings"], absent: "Not checked", better: 1 },
   targets_met: { title: "Targets reached", unit: ["target", "targets"], absent: "No target", better: 1 },
-  uncertain: { title: "Uncertain", unit: ["facing", "facings"], absent: "No facings", better: -1 },
+  doubtful: { title: "In doubt", unit: ["facing", "facings"], absent: "Not known", better: -1 },
+  presence: { title: "Distribution", unit: ["shelf", "shelves"], absent: "Not checked", better: 1 },
+  display_share: { title: "Share of all seen", unit: ["display", "displays"], absent: "None seen", better: 0 },
   median: { title: "Median price", ...PRICES },
   lowest: { title: "Lowest price", ...PRICES },
   highest: { title: "Highest price", ...PRICES },
-  compliance: { title: "Priced as agreed", unit: PRICES.unit, absent: "No agreed price", better: 1 },
+  compliance: { title: "Priced as agreed", unit: PRICES.unit, absent: "No agreed price", better: 1, words: ["right", "unread"] },
   score: { title: "Perfect-store score", unit: ["store", "stores"], absent: "Not checked", better: 1 },
   planogram: { title: "Placed as planned", unit: ["facing", "facings"], absent: "Not checked", better: 1 },
-  displays: { title: "Displays found", unit: ["display", "displays"], absent: "Not checked", better: 1 },
+  displays: { title: "Displays found", unit: ["display", "displays"], absent: "None agreed", better: 1 },
   done: { title: "Actions done", ...ACTIONS, better: 1 },
   not_possible: { title: "Not possible", ...ACTIONS, better: -1 },
   wrong: { title: "Not true", ...ACTIONS, better: -1 },

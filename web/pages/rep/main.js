@@ -70,7 +70,8 @@ function Screens({ session }) {
  * @param {string} url
  */
 async function loadImage(url) {
-  const here = changes.find((change) => change.photo && change.url.split("?")[0] === url)?.photo ?? (await recallImage(url));
+  const [full] = url.split("?");
+  const here = changes.find((change) => change.photo && change.url.split("?")[0] === full)?.photo ?? (await recallImage(full)) ?? (await recallImage(url));
   if (here) return here;
   const image = await downloadImage(url);
   rememberImage(url, image);

@@ -67,13 +67,20 @@ export function Visit({ id }) {
   // Once there is a report, it stays on the screen while a later photo is read.
   const version = useRef("");
   if (isReady) version.current = state.version;
-  const loaded = useCopy(version.current && path`/v1/visits/${id}/report?language=${language}`, version.current);
+  const reportUrl = path`/v1/visits/${id}/report?language=${language}`;
+  const loaded = useCopy(version.current && reportUrl, version.current);
   /** @type {Report | undefined} */
   const report = (state && loaded.value) || undefined;
   // The progress, and then the first question, stand at the top.
   useEffect(() => scrollTo(0, 0), [isDone, !report]);
   const photos = currentPhotos(state?.photos ?? [], changes);
   const unsettled = photos.filter((photo) => !isSettled(photo));
+  // Before Done, a preliminary report shows what the photos cover. It is loaded only when all of them are read.
+  const settled = useRef("");
+  if (state && !unsettled.length) settled.current = photos.some((photo) => photo.state === "good") ? state.version : "";
+  /** @type {() => Promise<Report | undefined>} */
+  const loadProgress = async () => (settled.current && !isDone ? call(reportUrl) : undefined);
+  const { value: progress } = useLoad(loadProgress, [settled.current, isDone]);
   // A phone may load the page again while its camera is open.
   const scene = chosenScene ?? photos.at(-1)?.scene ?? "";
 
@@ -81,12 +88,12 @@ export function Visit({ id }) {
   const save = (draft) => void enqueue({ visit: id, ...draft });
   /** @type {(photo?: string) => Change | undefined} The server lacks such a photo, so it can neither replace nor delete it. */
   const refusedPhoto = (photo) => changes.find((change) => change.kind === "photo" && change.subject === photo && isRefused(change));
-  /** @type {(files: File[], replaces?: string) => Promise<void>} */
-  const add = async (files, replaces) => {
+  /** @type {(files: File[], replaces?: string, shows?: string) => Promise<void>} */
+  const add = async (files, replaces, shows = scene) => {
     setFailures([]);
     setStoring((count) => count + files.length);
     const refused = refusedPhoto(replaces);
-    const about = refused ?? { replaces, scene: replaces ? undefined : scene };
+    const about = refused ?? { replaces, scene: replaces ? undefined : shows };
     const failed = await addPhotos(id, files, about.replaces, about.scene);
     if (refused && files.length > failed.length) settle(refused, false);
     setFailures((earlier) => [...earlier, ...failed]);
@@ -111,6 +118,10 @@ export function Visit({ id }) {
     html`<${CameraButton} class="primary" onFiles=${(/** @type {File[]} */ files) => add(files, photo)}>
       <${Icon} name="camera" />${texts.takeAgain}
     <//>`;
+  const addButton = (/** @type {string} */ shows) =>
+    html`<${CameraButton} class="primary" onFiles=${(/** @type {File[]} */ files) => (setScene(scene), add(files, undefined, shows))}>
+      <${Icon} name="camera" />${texts.photographIt}
+    <//>`;
   const answers = changes.filter((change) => change.kind === "answer" && !isRefused(change) && !overruled.includes(change));
   // A correction may withdraw answers, so from then on only the report knows those that were sent.
   const corrected = () => setOverruled(changes.filter((change) => change.isConfirmed));
@@ -134,10 +145,11 @@ export function Visit({ id }) {
     ${isDone && (!report || unsettled.length > 0) &&
     html`<p class="notice info" role="status">${texts.reading(photos.length - unsettled.length, photos.length)}</p>`}
     ${report
-      ? html`<${ReportView} report=${report} verdicts=${verdicts} onAnswer=${answer} onCorrected=${corrected} retakeButton=${retakeButton} />`
+      ? html`<${ReportView} report=${report} verdicts=${verdicts} onAnswer=${answer} onCorrected=${corrected} retakeButton=${retakeButton} addButton=${addButton} />`
       : state || opening || photos.length
         ? html`<${PhotoGrid} visit=${id} photos=${photos} storing=${storing} retakeButton=${retakeButton} onRemove=${isDone ? undefined : remove} />`
         : !problem && html`<${Loading} label=${texts.loading} height="12rem" />`}
+    ${state && progress && !report && html`<${ReportView} isProgress report=${progress} verdicts=${verdicts} onAnswer=${answer} addButton=${addButton} />`}
     ${dialog === "share" && html`<${Share} visit=${id} onClose=${() => setDialog("")} />`}
     ${dialog === "bad" &&
     html`<${Dialog} title=${texts.badPhotos} closeLabel=${texts.close} onClose=${() => setDialog("")}>

@@ -1,29 +1,30 @@
-// The parts of a report that ask nothing of the rep: figures, shares, and what was not checked.
+// The parts of a report that ask nothing of the rep: figures, shares, displays, and what was not checked.
 
 import { finePercent, percent } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { foundInDoubt } from "./packs.js";
+import { Picture, Place } from "./photos.js";
 import { texts } from "./texts.js";
 
-/** @import { Findings, Report, Stock } from "./types.js" */
+/** @import { Bound, Findings, Report, Stock } from "./types.js" */
 
 /**
  * "3 found, 17 open, of 20"
  * @param {Stock} stock
  */
-export function stockText({ found, missing, open, of }, words = texts.stock) {
-  const parts = [`${found} ${words.found}`, missing && `${missing} ${words.missing}`, open && `${open} ${words.open}`, `${words.of} ${of}`];
+export function stockText({ found, on_word = 0, missing, open, of }, words = texts.stock) {
+  const parts = [`${found - on_word} ${words.found}`, on_word && `${on_word} ${words.onWord}`, missing && `${missing} ${words.missing}`, open && `${open} ${words.open}`, `${words.of} ${of}`];
   return parts.filter(Boolean).join(", ");
 }
 
 /**
- * The colour of a visit in a list. It is green only if nothing is left open.
+ * The colour of a visit in a list. It is green only if nothing is left open, and photos show everything.
  * @param {string} state
  * @param {Findings | null} [findings]
  */
 export function toneOf(state, findings) {
   if (state === "working") return "info";
-  if (state !== "complete" || findings?.open || findings?.unanswered) return "warn";
+  if (state !== "complete" || findings?.open || findings?.unanswered || findings?.on_word || findings?.part_of_shelf) return "warn";
   return typeof findings?.score_at_least === "number" ? "good" : "";
 }
 
@@ -34,7 +35,15 @@ export function toneOf(state, findings) {
 function stockOf({ must_stock: counts, figures, questions, not_checked }) {
   const [found, missing] = [counts?.present ?? figures.availability?.count ?? 0, counts?.missing ?? figures.out_of_stock?.count ?? 0];
   const of = counts?.total ?? found + missing + not_checked.length + questions.filter((question) => !question.answer).length;
-  return { found, missing, of, open: of - found - missing };
+  return { found, on_word: counts?.on_word, missing, of, open: of - found - missing };
+}
+
+/**
+ * "1 of 15, 14 open"
+ * @param {Bound} bound
+ */
+function boundText({ count, of, open, on_word }, openWord = texts.stock.open) {
+  return [texts.of(count, of), on_word && `${on_word} ${texts.stock.onWord}`, open && `${open} ${openWord}`].filter(Boolean).join(", ");
 }
 
 /** @param {{report: Report}} props */
@@ -46,11 +55,17 @@ export function Figures({ report }) {
   // The score of an earlier version leaves out what is open.
   const score = figures.perfect_store_at_least ?? (stock.open ? null : figures.perfect_store);
   const measured = Object.entries(texts.figure).flatMap(([name, label]) => {
-    const ratio = figures[name];
-    return ratio ? [[label, percent(ratio.share), texts.of(ratio.count, ratio.of)]] : [];
+    /** @type {Bound | null} */
+    const part = figures.bounds?.[name] ?? figures[name];
+    const openWord = name === "price_compliance" ? texts.unread : undefined;
+    return part ? [[label, percent(part.count / part.of), boundText(part, openWord), part.open ? texts.atLeast : ""]] : [];
   });
   if (stock.of) measured.unshift([texts.onShelf, percent(stock.found / stock.of), stockText(stock), bound]);
-  if (score !== null) measured.unshift([texts.score, percent(score), "", bound]);
+  if (score !== null) {
+    const onPhotos = figures.perfect_store_on_photos ?? score;
+    const isOpen = measured.some(([, , , limit]) => limit);
+    measured.unshift([texts.score, percent(score), onPhotos < score ? texts.onPhotos(percent(onPhotos)) : "", isOpen ? texts.atLeast : ""]);
+  }
   if (!measured.length) return null;
   return html`<section class="stack">
     <h2>${texts.figures}</h2>
@@ -69,14 +84,13 @@ export function Shares({ report }) {
   const shares = report.shares.filter((share) => share.kind !== "manufacturer");
   const categories = [...new Set(shares.map((share) => share.category))];
   if (!shares.length) return null;
-  const row = (/** @type {Report["shares"][0]} */ { name, kind, facings, target, doubtful, uncertain }) =>
+  const row = (/** @type {Report["shares"][0]} */ { name, kind, facings, target, doubtful }) =>
     html`<li>
       <bdi>${kind === "unknown" ? texts.unknownPacks : name}</bdi>
       <span>
         <b>${target ? finePercent(facings.count / facings.of) : percent(facings.share)}</b>${" "}
         <small>
           ${texts.of(facings.count, facings.of)}${doubtful ? `, ${doubtful} ${texts.inDoubt}` : ""}${target ? `, ${texts.target} ${finePercent(target)}` : ""}
-          ${uncertain && `, ${texts.uncertain}`}
         </small>
       </span>
       <span class="meter"><span style=${{ width: `${facings.share * 100}%` }} /></span>
@@ -87,6 +101,8 @@ export function Shares({ report }) {
     ${categories.map(
       (category) =>
         html`<h3><bdi>${category || texts.noCategory}</bdi></h3>
+          ${report.sections?.photographed.some((section) => section.category === category && section.part) && html`<p class="notice warn">${texts.ofPart}</p>`}
+          ${shares.some((share) => share.category === category && share.uncertain) && html`<small>${texts.uncertain}</small>`}
           <ul class="shares">${shares.filter((share) => share.category === category).map(row)}</ul>`,
     )}
   </details>`;
@@ -98,15 +114,34 @@ export function NotChecked({ report }) {
     ...report.not_checked.map((one) => [one.name || one.sku, one.cause ?? one.why]),
     ...report.prices_not_checked.map((one) => [`${texts.price}: ${one.name || one.sku}`, one.why]),
     ...report.planograms_not_checked.map((name) => [`${texts.planogram} ${name}`, "no-match"]),
-    ...report.displays.flatMap(({ brand, why_not_checked: why }) =>
-      why && why !== "none-agreed" ? [[`${texts.display} ${brand}`, why]] : [],
-    ),
   ];
   if (!rows.length) return null;
   return html`<details class="card">
     <summary><h2>${texts.notChecked} (${rows.length})</h2></summary>
     <ul class="not-checked">
       ${rows.map(([name, why]) => html`<li><bdi>${name}</bdi><small>${texts.why[why] ?? why}</small></li>`)}
+    </ul>
+  </details>`;
+}
+
+/** @param {{report: Report}} props */
+export function Promotions({ report }) {
+  const { displays, promotions = [] } = report;
+  const checks = [...displays.filter(({ agreed }) => agreed || !promotions.length), ...promotions];
+  if (!checks.length) return null;
+  return html`<details class="card" open>
+    <summary><h2>${texts.promotions}</h2></summary>
+    <ul class="promotions">
+      ${checks.map(({ brand, material, kind, picture, agreed, found, on_word = 0, places = [], why_not_checked: why }) => {
+        const counts = agreed ? boundText({ count: found + on_word, of: agreed, on_word }) : texts.notAgreed(found);
+        return html`<li>
+          <div class="sentence">
+            <${Picture} digest=${picture} />
+            <p><bdi>${material ?? `${texts.display} ${brand}`}</bdi><small>${[kind, counts, agreed && why && texts.why[why]].filter(Boolean).join(" · ")}</small></p>
+          </div>
+          ${places.length > 0 && html`<div class="packs">${places.map((place) => html`<${Place} report=${report} ...${place} isSmall />`)}</div>`}
+        </li>`;
+      })}
     </ul>
   </details>`;
 }

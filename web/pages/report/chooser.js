@@ -34,7 +34,7 @@ export function Chooser({ pack, list, isBusy, onChoose }) {
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setTyped(event.currentTarget.value);
   const none = (/** @type {string} */ label) => html`<button disabled=${isBusy} onClick=${() => onChoose(label)}>${texts.label[label]}</button>`;
-  return html`<div class="choices">${none("not-in-catalogue")}${!pack.isNew && none("not-a-pack")}</div>
+  return html`<div class="choices">${none("not-in-catalogue")}${!pack.isNew && [none("other-category"), none("not-a-pack")]}</div>
     <input type="search" maxlength="60" aria-label=${texts.search} placeholder=${texts.search} value=${typed} onInput=${type} />
     <${ProblemNotice} problem=${problem} />
     <ul class="product-list">

@@ -69,7 +69,7 @@ export function Names({ report, onCorrected }) {
     html`<div class="gallery">
       ${report.shelves.map(({ scene = "" }, photo) => {
         const title = [texts.scene[scene], texts.photo(photo + 1)].filter(Boolean).join(" · ");
-        return html`<button class="place-button" onClick=${() => setShown({ title, photo })}><${MarkedPhoto} ...${photoOf(report, photo)} /><small>${title}</small></button>`;
+        return html`<button class="place-button" onClick=${() => setShown({ title, photo })}><${MarkedPhoto} ...${photoOf(report, photo)} isSmall /><small>${title}</small></button>`;
       })}
     </div>`;
   const corrections = () =>

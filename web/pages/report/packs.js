@@ -22,7 +22,7 @@ import { texts } from "./texts.js";
 /** A name with less confidence is in doubt, in percent. */
 const SURE = 80;
 /** The most packs that one correction takes. */
-const PACKS_MAX = 100;
+export const PACKS_MAX = 100;
 /** For how long a change is repeated, and the pause in between. */
 const PATIENCE_MS = 30_000;
 const PAUSE_MS = 1000;

@@ -39,6 +39,16 @@ export function useImage(url) {
 }
 
 /**
+ * A photo that comes small first, and then in its full size if that is wanted.
+ * @param {string | undefined} url
+ * @param {boolean} wantsFull
+ */
+export function useSharpening(url, wantsFull) {
+  const { value: small } = useImage(url && `${url}?size=small`);
+  return useImage(small && wantsFull ? url : undefined).value ?? small;
+}
+
+/**
  * @param {string} visit
  * @param {string} photo
  */
@@ -64,10 +74,10 @@ function around([left, top, right, bottom], photo, zoom) {
 
 /**
  * A photo with a box marked on it; with `zoom`, only the part around the box.
- * @param {{url?: string, size?: {width: number, height: number} | null, box?: Box, zoom?: "place" | "pack"}} props
+ * @param {{url?: string, size?: {width: number, height: number} | null, box?: Box, zoom?: "place" | "pack", isSmall?: boolean}} props
  */
-export function MarkedPhoto({ url, size, box, zoom }) {
-  const { value: image, isLoading } = useImage(url);
+export function MarkedPhoto({ url, size, box, zoom, isSmall }) {
+  const { value: image, isLoading } = useImage(url && isSmall ? `${url}?size=small` : url);
   if (!image) {
     return html`<span class="photo ${zoom} ${isLoading ? "skeleton" : "missing"}">${!isLoading && texts.noPhoto}</span>`;
   }
@@ -92,13 +102,13 @@ export function photoOf(report, index) {
 
 /**
  * A place on a photo of a report. A tap shows the whole photo.
- * @param {{report: Report, photo: number, box?: Box, caption?: string}} props
+ * @param {{report: Report, photo: number, box?: Box, caption?: string, isSmall?: boolean}} props
  */
-export function Place({ report, photo, box, caption }) {
+export function Place({ report, photo, box, caption, isSmall }) {
   const [isOpen, setOpen] = useState(false);
   const name = texts.photo(photo + 1);
   return html`<button class="place-button" onClick=${() => setOpen(true)}>
-      <${MarkedPhoto} ...${photoOf(report, photo)} box=${box} zoom=${box && "place"} />
+      <${MarkedPhoto} ...${photoOf(report, photo)} box=${box} zoom=${box && !isSmall ? "place" : undefined} isSmall=${isSmall} />
       <small>${caption && `${caption} · `}${name}</small>
     </button>
     ${isOpen &&

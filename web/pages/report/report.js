@@ -2,12 +2,13 @@
 
 import { html, useRef, useState } from "../common/preact.js";
 import { Icon } from "../common/ui.js";
-import { Figures, NotChecked, Shares } from "./checks.js";
+import { Figures, NotChecked, Promotions, Shares } from "./checks.js";
 import { Names } from "./names.js";
-import { MarkedPhoto, Place, ProductPicture, photoOf } from "./photos.js";
+import { MarkedPhoto, Picture, Place, ProductPicture, photoOf } from "./photos.js";
+import { Shelves } from "./shelf.js";
 import { texts } from "./texts.js";
 
-/** @import { Action, Item, Question, Report, Retake } from "./types.js" */
+/** @import { Action, Item, Question, Report, Request, Retake } from "./types.js" */
 /** @import { Children } from "../common/ui.js" */
 /** @typedef {(verdict: string, place?: number) => void} Reply */
 
@@ -18,8 +19,11 @@ import { texts } from "./texts.js";
  * @param {(id: string, verdict: string, place?: number) => void} [props.onAnswer]
  * @param {() => void} [props.onCorrected] Lets the reader correct names, and hears when the report has changed.
  * @param {(photo: string | undefined) => Children} [props.retakeButton]
+ * @param {(scene: string) => Children} [props.addButton] Takes a further photo of this scene.
+ * @param {boolean} [props.showsLast] Shows the last visit's shelf too.
+ * @param {boolean} [props.isProgress] Shows only what helps the rep to finish her photos.
  */
-export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButton }) {
+export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButton, addButton, showsLast, isProgress }) {
   const inOrder = useFirstOrder();
 
   /**
@@ -66,18 +70,30 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
       ${photo !== undefined && html`<${Place} report=${report} photo=${photo} box=${box} caption=${to && texts.standsHere} />`}
       ${reply && html`<div class="choices">${["wrong", "not-possible", "done"].map((verdict) => choice(verdict, reply))}</div>`}`;
 
+  /** @type {(request: Request, reply?: Reply) => Children} */
+  const request = ({ subject, scene = "display" }, reply) =>
+    reply && html`${addButton?.(scene)}
+      <div class="choices">${Object.entries(texts.reply[subject]).map(([verdict, label]) => html`<button onClick=${() => reply(verdict)}>${label}</button>`)}</div>`;
+
+  /** @param {string[]} scenes */
+  const shelves = (...scenes) => html`<${Shelves} report=${report} scenes=${scenes} showsLast=${showsLast} onCorrected=${onCorrected} />`;
+  const coverage = html`${shelves("main", "cooler")}${list("requests", texts.requests, report.requests ?? [], request)}`;
+  if (isProgress) return html`<div class="coverage">${coverage}</div>`;
   return html`<div class="report" data-revision=${report.revision}>
     ${report.warnings.map((warning) => html`<p class="notice warn">${warning.text}</p>`)}
     ${report.checked_as !== undefined && html`<p class="notice warn">${texts.checkedAs(report.checked_as)}</p>`}
-    ${report.sections?.photographed.some(({ scene }) => scene === "other") && html`<p class="notice info">${texts.notMainShelf}</p>`}
+    ${report.sections?.photographed.some(({ scene, part }) => scene === "other" && !part) && html`<p class="notice info">${texts.notMainShelf}</p>`}
     ${report.revision === 0 && html`<p class="notice info">${texts.preliminary}</p>`}
+    ${coverage}
     ${list("retakes", texts.retakes, report.retakes, retake)}
     ${list("questions", texts.questions, report.questions, question)}
     ${list("actions", texts.actions, report.actions, action)}
     ${report.revision > 0 && !report.actions.length &&
     html`<p class="notice ${report.all_checked ? "good" : "warn"}">${report.all_checked ? texts.nothing : texts.nothingFound}</p>`}
     <${Figures} report=${report} />
+    ${shelves("display")}
     <div class="stack">
+      <${Promotions} report=${report} />
       <${Shares} report=${report} />
       <${NotChecked} report=${report} />
       <${Names} report=${report} onCorrected=${onCorrected} />
@@ -107,10 +123,10 @@ function choice(verdict, reply) {
 }
 
 /**
- * An action, question or retake. Once it is answered, it folds to its sentence.
+ * An action, question, request or retake. Once it is answered, it folds to its sentence.
  * @param {object} props
  * @param {Report} props.report
- * @param {Item & {sku?: string}} props.item
+ * @param {Item & Partial<Request> & {sku?: string}} props.item
  * @param {string} [props.verdict]
  * @param {(item: Item, reply?: Reply) => Children} props.body
  * @param {(id: string, verdict: string, place?: number) => void} [props.onAnswer]
@@ -128,11 +144,12 @@ function Task({ report, item, verdict, body, onAnswer }) {
   return html`<li class="card stack task" ref=${element} tabindex="-1" data-id=${item.id}>
     <div class="sentence">
       ${item.sku && html`<${ProductPicture} report=${report} sku=${item.sku} />`}
+      ${item.material && html`<${Picture} digest=${report.promotions?.find(({ material }) => material === item.material)?.picture} />`}
       <p class=${verdict && "quiet"}><bdi>${item.text}</bdi></p>
     </div>
     ${verdict &&
     html`<div class="row spread">
-      <span class="badge ${verdict === "done" || verdict === "yes" ? "good" : ""}"><${Icon} name="check" />${texts.verdict[verdict]}</span>
+      <span class="badge ${verdict === "done" || verdict === "yes" ? "good" : ""}"><${Icon} name="check" />${(item.subject && texts.reply[item.subject][verdict]) ?? texts.verdict[verdict]}</span>
       ${onAnswer && !isChanging && html`<button class="plain" onClick=${() => setChanging(true)}>${texts.change}</button>`}
     </div>`}
     ${(!verdict || isChanging || !onAnswer) && body(item, onAnswer && reply)}

@@ -9,10 +9,20 @@
  * @typedef {Item & {sku: string, places: Region[]}} Question
  * @typedef {Item & {photo: number}} Retake
  * @typedef {{count: number, of: number, share: number}} Ratio
- * @typedef {{box: Box, sku?: string, brand?: string, confidence: number, duplicate_of?: object}} Facing
- * @typedef {{job: number, task: number, id?: string, scene?: string, shelf: {width: number, height: number, facings: Facing[]} | null}} Photo
- * @typedef {{found: number, open: number, missing: number, of: number}} Stock Counts of must-stock products.
- * @typedef {Stock & {unanswered: number, score_at_least: number | null}} Findings
+ * @typedef {Item & {subject: "shelf" | "display", scene?: string, material?: string}} Request
+ * @typedef {{count: number, of: number, open?: number, on_word?: number}} Bound
+ * @typedef {{box: Box, duplicate_of?: {photo: number, index: number}}} Find
+ * @typedef {Find & {sku?: string, brand?: string, likely_brand?: string, confidence: number}} Facing
+ * @typedef {{width: number, height: number, facings: Facing[], gaps: Find[], displays?: Find[], left_out?: Box[]}} Shelf
+ * @typedef {{job: number, task: number, id?: string, scene?: string, shelf: Shelf | null}} Photo
+ * @typedef {{photo: number, map: number[], shown: boolean}} PlacedPhoto
+ * @typedef {{scene: string, width: number, height: number, photos: PlacedPhoto[], missing: Box[]}} Panorama
+ * @typedef {{scene: string, category: string, visit?: string, previous?: string, part?: {missing: number[]},
+ *   bays?: {panorama: number, box: Box}[]}} Section
+ * @typedef {{brand: string, material?: string, kind?: string, picture?: string, agreed: number, found: number,
+ *   on_word?: number, places?: Region[], why_not_checked?: string}} DisplayCheck
+ * @typedef {{found: number, on_word?: number, open: number, missing: number, of: number}} Stock Counts of must-stock products.
+ * @typedef {Stock & {unanswered: number, part_of_shelf?: boolean, score_at_least: number | null}} Findings
  */
 
 /**
@@ -27,17 +37,21 @@
  * @property {Action[]} actions
  * @property {Question[]} questions
  * @property {Retake[]} retakes
- * @property {Record<string, Ratio | null> & {perfect_store: number | null, perfect_store_at_least?: number | null}} figures
- * @property {{total: number, present: number, missing: number}} [must_stock]
- * @property {{photographed: {scene: string}[]}} [sections]
+ * @property {Request[]} [requests]
+ * @property {Panorama[]} [panoramas]
+ * @property {Record<string, Ratio | null> & {perfect_store: number | null, perfect_store_at_least?: number | null,
+ *   perfect_store_on_photos?: number | null, bounds?: Record<string, Bound | null>}} figures
+ * @property {{total: number, present: number, on_word?: number, missing: number}} [must_stock]
+ * @property {{photographed: Section[], left_out: Section[]}} [sections]
  * @property {string} [checked_as]
  * @property {{category: string, kind: string, name: string, facings: Ratio, target?: number, doubtful?: number, uncertain: boolean}[]} shares
  * @property {{name: string, sku: string, why: string, cause?: string}[]} not_checked
  * @property {{name: string, sku: string, why: string}[]} prices_not_checked
  * @property {string[]} planograms_not_checked
- * @property {{brand: string, why_not_checked?: string}[]} displays
+ * @property {DisplayCheck[]} displays
+ * @property {DisplayCheck[]} [promotions]
  * @property {{sku: string, name: string, picture?: string}[]} products
- * @property {{sku: string, name: string, status: string, must_stock: boolean, facings: number}[]} [assortment]
+ * @property {{sku: string, name: string, brand: string, own: boolean, status: string, must_stock: boolean, facings: number}[]} [assortment]
  * @property {Photo[]} shelves
  */
 

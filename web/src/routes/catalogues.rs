@@ -15,6 +15,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use super::blocking;
 use crate::time::rfc3339;
 use crate::{Caller, Json, Path, Problem, Routes};
 
@@ -240,12 +241,4 @@ async fn download(
 fn open(packed: Vec<u8>, lease: &mut Lease) -> Result<Catalogue, Problem> {
     let catalogue = lease.run(move || unpack(&packed))?;
     catalogue.map_err(|why| Problem::internal(why.to_string()))
-}
-
-/// Runs long work on a thread of its own, so that other requests go on.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
-) -> Result<T, Problem> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|why| Problem::internal(format!("the work on a catalogue failed: {why}")))?
 }

@@ -19,6 +19,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use smaller::PhotoSize;
+
+mod smaller;
+
 use crate::language::Preferred;
 use crate::{Caller, Json, Path, Problem, Query, Routes};
 
@@ -258,11 +262,20 @@ async fn list_photos(
     Ok(Json(VisitPhotos { photos }))
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct WhichSize {
+    /// Asks for a small JPEG. A photo that the server cannot decode comes as it is.
+    #[param(inline)]
+    size: Option<PhotoSize>,
+}
+
 /// Get an uploaded photo
 #[utoipa::path(get, path = "/v1/visits/{id}/photos/{photo}", tag = "photos",
     params(
         ("id" = String, Path, description = "The visit's id"),
         ("photo" = String, Path, description = "The photo's id"),
+        WhichSize,
     ),
     responses(
         (status = 200, description = "The photo as it was sent, without its metadata", content(
@@ -275,12 +288,18 @@ async fn list_photos(
 async fn get_photo(
     caller: Caller,
     Path((visit, photo)): Path<(String, String)>,
+    Query(WhichSize { size }): Query<WhichSize>,
 ) -> Result<Response, Problem> {
     let request = v1::GetUploadRequest {
         timeout_us: 0,
         visit,
         photo,
     };
+    if let Some(size) = size
+        && let Some(copy) = smaller::copy(&caller, request.clone(), size).await?
+    {
+        return Ok(([(CONTENT_TYPE, "image/jpeg")], copy).into_response());
+    }
     let mut parts = UploadsClient::new(caller.channel())
         .get(request)
         .await?

@@ -47,6 +47,14 @@ impl Descriptor {
         Self::from_bytes(&bytes)
     }
 
+    /// The same patches, each at the opposite place.
+    pub fn reversed(&self) -> Self {
+        let mut reversed = self.clone();
+        reversed.weights.reverse();
+        reversed.patches.reverse();
+        reversed
+    }
+
     /// The form in which a gallery stores it.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = self.aspect.to_le_bytes().to_vec();

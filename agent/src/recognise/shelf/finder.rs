@@ -36,6 +36,11 @@ const BEST_PACK_SIDE: f32 = 80.0;
 /// The second look enlarges the photo by at most this factor, which bounds its time.
 const MAX_ZOOM: f32 = 1.6;
 
+/// A small or narrow photo is mostly a part of a usual one. If it were enlarged to fill the input, the model would split
+/// packs. So a photo counts as at least a square of this many pixels a side, and as at least this wide for its height.
+const LEAST_SIDE: f32 = 640.0;
+const NARROWEST: f32 = 9.0 / 16.0;
+
 /// What the model tells apart, in its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
@@ -90,7 +95,13 @@ impl Finder {
 
     /// What is on the photo: class by class, the surest first.
     pub fn find(&mut self, photo: &RgbImage) -> Result<Vec<Detection>, Failure> {
-        let scale = self.side / Area::whole(photo).size().sqrt();
+        let whole = Area::whole(photo);
+        let scale = self.side
+            / whole
+                .size()
+                .sqrt()
+                .max(LEAST_SIDE)
+                .max(NARROWEST.sqrt() * whole.height());
         let found = self.detect(photo, scale)?;
         match usual_pack_side(&found).map(|side| side * scale) {
             Some(side) if !KNOWN_PACK_SIDES.contains(&side) => {

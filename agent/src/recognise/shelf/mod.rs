@@ -3,7 +3,7 @@
 //! 1. [`finder`] puts boxes around packs, tags and gaps of any goods.
 //! 2. [`describer`] turns each pack into a [`descriptor`].
 //! 3. [`catalogue`] compares it with the customer's pictures, and gives candidates. [`groups`] tells which packs look
-//!    the same.
+//!    the same. [`materials`] looks for posters and the like.
 //! 4. `shelf-large` asks SigLIP for a second [`opinion`] on the packs that are in doubt, once for each group.
 //! 5. [`words`] reads the tags, and the packs that their picture did not settle.
 //!
@@ -19,13 +19,14 @@ mod descriptor;
 mod digits;
 mod finder;
 mod groups;
+mod materials;
 mod opinion;
 mod words;
 
 use image::RgbImage;
 use ort::environment::Environment;
 use rebound_agent_protocol::frame::Failure;
-use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
+use rebound_agent_protocol::gallery::{Gallery, PictureKind};
 use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, Resize, ShelfSettings};
 use serde_json::{Value, json};
 
@@ -39,6 +40,7 @@ use catalogue::{Catalogue, FOREIGN};
 use describer::Describer;
 use descriptor::Descriptor;
 use finder::{Class, Detection, Finder};
+use materials::Materials;
 
 /// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
 const SETTLED: f64 = 0.7;
@@ -64,6 +66,7 @@ pub struct Shelf {
     text: ShelfText,
     /// The digest of the gallery in use, and its pictures.
     gallery: Option<(String, Catalogue)>,
+    materials: Materials,
 }
 
 /// The stage that has just ended, as [`Shelf::recognise_by_stage`] reports it.
@@ -112,6 +115,7 @@ impl Shelf {
             describer: Describer::new(session("describer")?),
             text: ShelfText::load(manifest, detector, reader, environment, threads)?,
             gallery: None,
+            materials: Materials::default(),
         })
     }
 
@@ -139,6 +143,12 @@ impl Shelf {
         let mut candidates: Vec<Vec<Candidate>> = descriptors.iter().map(candidates).collect();
         let products: Vec<Option<&str>> = candidates.iter().map(|pack| settled(pack)).collect();
         let groups = groups::of(&descriptors, &products, self.settings.same_likeness);
+        // A poster may show little but a pack. So a product is no material, and neither is a row of equal packs.
+        let unnamed = groups
+            .iter()
+            .filter(|group| group.len() == 1 && products[group[0]].is_none());
+        let unnamed = unnamed.map(|group| (packs[group[0]].area, &descriptors[group[0]]));
+        let materials = self.materials.find(&mut self.describer, photo, unnamed)?;
         done(Stage::Match);
 
         self.ask_siglip(photo, &packs, &descriptors, &groups, &mut candidates)?;
@@ -170,6 +180,8 @@ impl Shelf {
                 objects[*pack].group = (group.len() > 1).then_some(number);
             }
         }
+        objects.retain(|pack| materials.iter().all(|material| material.area != pack.area));
+        objects.extend(materials);
         objects.extend(of(Class::Tag).map(|tag| Object {
             signal_colour: colour::is_signal(photo, tag.area),
             ..tag.object()
@@ -264,11 +276,14 @@ impl Recogniser for Shelf {
     }
 
     fn use_gallery(&mut self, gallery: Option<(String, Gallery)>) -> Result<(), Failure> {
-        self.gallery = None;
-        // Pictures of foreign packs alone name nothing, so words must still do all of that.
-        let is_foreign =
-            |entries: &[Entry]| !entries.is_empty() && entries.iter().all(|one| one.sku == FOREIGN);
-        if let Some((digest, gallery)) = gallery.filter(|(_, gallery)| !is_foreign(&gallery.entries)) {
+        (self.gallery, self.materials) = Default::default();
+        let Some((digest, mut gallery)) = gallery else {
+            return Ok(());
+        };
+        let was_empty = gallery.entries.is_empty();
+        self.materials = Materials::take(&mut gallery);
+        // Pictures of materials and of foreign packs name nothing, so words must still do all of that.
+        if was_empty || gallery.entries.iter().any(|entry| entry.sku != FOREIGN) {
             let mean_pack = self.siglip.as_ref().map(|siglip| &siglip.mean_pack);
             self.gallery = Some((digest, Catalogue::of(gallery, mean_pack)?));
         }

@@ -152,8 +152,8 @@ pub async fn run(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
     if bad_rows.count > 0 && !args.skip_bad_rows {
         offer_to_skip(&bad_rows, !args.yes)?;
     }
-    let has_pictures = has_products || !args.pictures.is_empty();
-    if !args.pictures.is_empty() && after.products.is_empty() {
+    let has_pictures = has_products || !named.is_empty() || !args.pictures.is_empty();
+    if !args.pictures.is_empty() && after.pictures().next().is_none() {
         let why = "the catalogue has no products to which pictures could belong; give their list too";
         return Err(Failure::usage(why).at("--pictures"));
     }

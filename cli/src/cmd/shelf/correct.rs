@@ -16,7 +16,7 @@ pub struct CorrectArgs {
     /// The visit's name or id
     visit: String,
     /// What the packs are. not-here takes no places: it means all packs of the product
-    #[arg(value_parser = ["product", "not-in-catalogue", "not-a-pack", "not-here"])]
+    #[arg(value_parser = ["product", "not-in-catalogue", "not-a-pack", "not-here", "other-category"])]
     label: String,
     /// The packs, as `rebound visit packs` shows them: JOB/TASK/LEFT,TOP,RIGHT,BOTTOM
     #[arg(value_name = "PLACE", value_parser = place)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rebound_console::output::{Align, Out, Table, clean, counted};
-use rebound_shelf::report::{DisplayCheck, Figures, Language, Ratio, Region, Report, Retake, WhyNoPrice};
+use rebound_shelf::report::{Bound, DisplayCheck, Figures, Language, Region, Report, Retake, WhyNoPrice};
 use rebound_shelf::visit::Answer;
 
 /// Prints a report: warnings, photos to take again, what to do, questions, the key figures, and notes on what is
@@ -19,6 +19,14 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
     if !report.retakes.is_empty() {
         out.line("")?;
         out.table(&mut retakes(report))?;
+    }
+    if !report.requests.is_empty() {
+        let mut table = Table::new(&["PHOTOS TO ADD", "ANSWER", "ID"].map(|title| (title, Align::Left)));
+        for request in &report.requests {
+            table.row([&request.text, answered(request.answer.as_ref()), &request.id]);
+        }
+        out.line("")?;
+        out.table(&mut table)?;
     }
     if !report.actions.is_empty() {
         out.line("")?;
@@ -172,40 +180,47 @@ fn figures(report: &Report) -> Table {
         ("SHARE", Align::Right),
     ]);
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
-    let stock = report.stock();
-    let [least, most] = if stock.open() > 0 {
-        [", at least", ", at most"]
-    } else {
-        [""; 2]
-    };
-    let of_all = |count| {
-        (stock.total > 0).then(|| Ratio {
-            count,
-            of: stock.total,
-            share: f64::from(count) / f64::from(stock.total),
-        })
-    };
-    for (name, ratio) in [
-        (
-            format!("on-shelf availability{least}").as_str(),
-            of_all(stock.present),
-        ),
-        (
-            &format!("out of stock{most}"),
-            of_all(stock.total.saturating_sub(stock.present)),
-        ),
-        ("prices as agreed", figures.price_compliance),
-        ("prices read", figures.prices_read),
-        ("planogram", figures.planogram_compliance),
-        ("share targets reached", figures.share_targets),
-        ("displays", figures.displays),
+    let (stock, bounds) = (report.stock().bound(), report.bounds());
+    let lacking = stock.map(|stock| Bound {
+        count: stock.of.saturating_sub(stock.count),
+        on_word: 0,
+        ..stock
+    });
+    for (name, limit, bound) in [
+        ("on-shelf availability", "least", stock),
+        ("out of stock", "most", lacking),
+        ("prices as agreed", "least", bounds.price_compliance),
+        ("prices read", "least", Bound::new(figures.prices_read, 0)),
+        ("planogram", "least", bounds.planogram_compliance),
+        ("share targets reached", "least", bounds.share_targets),
+        ("displays", "least", bounds.displays),
     ] {
-        if let Some(Ratio { count, of, share }) = ratio {
-            table.row([name, &count.to_string(), &of.to_string(), &percent(share)]);
+        let Some(bound) = bound else { continue };
+        let name = if bound.open > 0 {
+            &format!("{name}, at {limit}")
+        } else {
+            name
+        };
+        table.row([
+            name,
+            &bound.count.to_string(),
+            &bound.of.to_string(),
+            &percent(bound.share()),
+        ]);
+        if bound.on_word > 0 {
+            table.row(["of these, on the rep's word", &bound.on_word.to_string(), "", ""]);
         }
     }
     if let Some(score) = report.score_at_least() {
+        let least = if report.has_open_checks() {
+            ", at least"
+        } else {
+            ""
+        };
         table.row([&format!("perfect store{least}"), "", "", &percent(score)]);
+        if let Some(lower) = figures.perfect_store_on_photos.filter(|lower| *lower < score) {
+            table.row(["perfect store, by photos alone", "", "", &percent(lower)]);
+        }
     }
     table
 }
@@ -214,15 +229,15 @@ fn figures(report: &Report) -> Table {
 fn doubts(report: &Report) -> Vec<String> {
     let texts = Language::English.texts();
     let mut doubts = Vec::new();
-    if report.displays.iter().any(DisplayCheck::is_doubtful) {
+    if report.all_displays().any(DisplayCheck::is_doubtful) {
         doubts.push(texts.displays_twice.to_owned());
     }
     if report.shares.iter().any(|share| share.uncertain) {
         doubts.push(texts.shares_uncertain.to_owned());
     }
-    for check in &report.displays {
+    for check in report.all_displays() {
         if let Some(why) = check.why_not_checked {
-            let brand = match check.brand.as_str() {
+            let brand = match check.name() {
                 "" => String::new(),
                 brand => format!(" of {}", clean(brand)),
             };

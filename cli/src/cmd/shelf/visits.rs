@@ -324,6 +324,7 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
                 texts.stock(MustStockCounts {
                     total: all.of,
                     present: all.found,
+                    on_word: all.on_word,
                     missing: all.missing,
                     asked: 0,
                     not_checked: all.open,

@@ -229,7 +229,8 @@ impl Scan {
                         confirmed.scaled(plain + at_stake, -at_stake)
                     }
                     // These rest on the same names, but nothing corrects them.
-                    "targets_met" | "planogram" | "score" | "score_at_least" => Estimate::default(),
+                    "targets_met" | "planogram" | "planogram_at_least" | "presence" | "score"
+                    | "score_at_least" => Estimate::default(),
                     _ if plan.view == View::Distribution => Estimate::default(),
                     _ => continue,
                 });
@@ -252,7 +253,8 @@ impl Scan {
                 // The table of shares has no row for a product without a brand.
                 let has_row =
                     self.level == Level::Products || label.product.is_empty() || !label.brand.is_empty();
-                let is_here = one.draw.is_counted && one.matches(label, &shelves);
+                let is_here =
+                    one.draw.is_counted && self.plan.counts(one.draw.scene) && one.matches(label, &shelves);
                 [is_here && has_row && one.matches(label, &owner), is_here].map(f64::from)
             };
             let [part, whole] = counts(&one.draw.counted);

@@ -3,15 +3,36 @@
 use rebound_shelf::visit::SceneKind;
 
 use super::{Loaded, SCENES, Scan, Visit};
+use crate::groups::Sum;
 use crate::query::{Dimension, Level, View};
 use crate::tables::{MISSING, NOT_CHECKED, PRESENT, VERDICTS, WHOLE};
 
+/// How many series of a section a comparison tells apart.
+const SERIES: u32 = 15;
+/// The columns of visits that [`Scan::add_execution`] reads.
+pub(super) const EXECUTION_COLUMNS: [&str; 13] = [
+    "score",
+    "facings_as_planned",
+    "facings_planned",
+    "displays_found",
+    "displays_agreed",
+    "score_at_least",
+    "unanswered",
+    "spot_check",
+    "score_on_photos",
+    "facings_open",
+    "displays_due",
+    "displays_open",
+    "displays_on_word",
+];
+
 /// What one product or score of a store adds to the [bounds](View::bounds) of its group.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Finding {
     /// 1 for a product that is there, or the score.
     value: u16,
     is_open: bool,
+    is_on_word: bool,
     must_stock: bool,
 }
 
@@ -28,7 +49,7 @@ pub(super) struct Fallback {
 impl Scan {
     pub(super) fn add_stock(&mut self, mut visit: Visit<'_>) {
         let (view, rows) = (self.plan.view, &visit.file.rows);
-        let [own, must_stock, status, in_doubt] = rows.numbers();
+        let [own, must_stock, status, in_doubt, on_word] = rows.numbers();
         for row in visit.rows.clone() {
             let must_stock = must_stock(row) == 1;
             // Nobody looks for other makers' products, so they are never absent.
@@ -68,6 +89,7 @@ impl Scan {
                 let finding = Finding {
                     value: is_present.into(),
                     is_open: !is_checked,
+                    is_on_word: on_word(row) == 1,
                     must_stock,
                 };
                 self.add_finding(visit.store, mark + 1, has_looked, at, finding);
@@ -99,56 +121,103 @@ impl Scan {
     }
 
     #[inline]
-    fn add_bounds(
-        &mut self,
-        at: usize,
-        Finding {
-            value,
-            is_open,
-            must_stock,
-        }: Finding,
-    ) {
-        let (view, bounds) = (self.plan.view, self.plan.view.bounds());
-        let first = at + self.groups.width - 2 * bounds;
-        let mut add = |at, value: u16| {
-            self.groups.add(at, value, true);
-            self.groups.add(at + bounds, is_open, false);
-        };
-        add(first, value);
-        match view {
-            View::Distribution if must_stock => add(first + 1, value),
-            View::Availability => add(first + 1, 1 - value),
+    fn add_bounds(&mut self, at: usize, finding: Finding) {
+        let (value, doubts) = (
+            u64::from(finding.value),
+            [finding.is_open.into(), finding.is_on_word.into()],
+        );
+        self.add_bound(at, 0, [value, 1], doubts);
+        match self.plan.view {
+            View::Distribution if finding.must_stock => self.add_bound(at, 1, [value, 1], doubts),
+            View::Availability => self.add_bound(at, 1, [1 - value, 1], doubts),
             _ => {}
         }
     }
 
+    /// Adds to one of a group's bounds, which count from 0.
+    #[inline]
+    fn add_bound(&mut self, group: usize, bound: usize, [count, of]: Sum, [open, on_word]: Sum) {
+        let bounds = self.plan.view.bounds();
+        let at = group + self.groups.width - 2 * bounds + bound;
+        self.groups.add(at, count, of);
+        self.groups.add(at + bounds, open, on_word);
+    }
+
     pub(super) fn add_prices(&mut self, mut visit: Visit<'_>) {
         let rows = &visit.file.rows;
-        let [price, agreed, is_ok, offer] = rows.numbers();
-        for row in visit.rows {
-            if price(row) > 0
-                && visit.counted.is_first(rows.code(Dimension::Product, row))
+        let [price, agreed, is_ok, offer, unread] = rows.numbers();
+        for row in visit.rows.clone() {
+            let (is_read, mark) = (price(row) > 0, 2 * rows.code(Dimension::Product, row));
+            if (is_read || unread(row) == 1)
+                && visit.is_next(mark, is_read)
                 && let Some(at) = self.group(visit.key, rows, row)
             {
-                self.prices
-                    .add(at, u32::try_from(price(row) - 1).unwrap_or(u32::MAX), 1);
-                self.groups
-                    .add(at + 3, is_ok(row), agreed(row) > 0 && offer(row) == 0);
+                let is_compared = agreed(row) > 0 && offer(row) == 0;
+                if is_read {
+                    self.prices
+                        .add(at, u32::try_from(price(row) - 1).unwrap_or(u32::MAX), 1);
+                    self.groups.add(at + 3, is_ok(row), is_compared);
+                }
+                if is_compared || !is_read {
+                    let finding = Finding {
+                        value: is_ok(row) as u16,
+                        is_open: !is_read,
+                        ..Finding::default()
+                    };
+                    self.add_finding(visit.store, mark, is_read, at, finding);
+                }
             }
+        }
+    }
+
+    pub(super) fn add_displays(&mut self, mut visit: Visit<'_>) {
+        let rows = &visit.file.rows;
+        let [spot_check] = visit.file.visits.numbers().map(|of| of(visit.index));
+        for row in visit.rows {
+            let [agreed, found, checked, on_word] = rows.numbers().map(|of| of(row));
+            // Brands and materials take turns, and each has two marks: listed, and checked.
+            let mark = match rows.code(Dimension::Material, row) {
+                0 => 4 * rows.code(Dimension::Brand, row),
+                material => 4 * material + 2,
+            };
+            let has_looked = spot_check == 0 || found + checked + on_word > 0;
+            if !(has_looked && visit.counted.is_first(mark)) {
+                continue;
+            }
+            let is_checked = checked == 1 && visit.counted.is_first(mark + 1);
+            let Some(key) = visit.key else { continue };
+            self.add_whole(key, [found, 0]);
+            let Some(at) = self.group(visit.key, rows, row) else {
+                continue;
+            };
+            let there = agreed.min(found + on_word);
+            if is_checked {
+                self.groups.add(at, there, agreed);
+            }
+            self.groups.add(at + 1, found, false);
+            self.add_bound(
+                at,
+                0,
+                [there, agreed],
+                [if checked == 1 { 0 } else { agreed - there }, on_word],
+            );
         }
     }
 
     pub(super) fn add_shares(&mut self, mut visit: Visit<'_>) {
         let Loaded { rows, sections, .. } = visit.file;
-        let ([own, facings, target, in_display, in_cooler], [all, uncertain]) =
+        let ([own, facings, target, in_display, in_cooler, doubtful], [all, uncertain, series]) =
             (rows.numbers(), sections.numbers());
         let by_product = self.level == Level::Products;
         for first in visit.shares {
             let [category, scene] =
                 [Dimension::Category, Dimension::Scene].map(|by| sections.code(by, first));
             let kind = SCENES.get(scene as usize).copied().unwrap_or(SceneKind::Other);
-            // Such photos may show packs of the main shelf again, and stand for no whole scene.
-            if kind == SceneKind::Other || !visit.counted.is_first(category * SCENES.len() as u32 + scene) {
+            // `Other` stands for no whole scene. The latest whole counts, and is compared only within its series.
+            let mark = (category * SCENES.len() as u32 + scene) * (SERIES + 1);
+            let is_latest =
+                kind != SceneKind::Other && self.plan.counts(kind) && visit.counted.mark(mark + SERIES);
+            if !(is_latest && visit.counted.is_first(mark + series(first) as u32 % SERIES)) {
                 continue;
             }
             let Some(key) = visit
@@ -159,9 +228,9 @@ impl Scan {
             };
             // A shelf without the brand belongs to the denominator too.
             let all = all(first);
-            *self.facings.entry(key).or_default() += all;
+            self.add_whole(key, [all, 1]);
             // For others' brands, and for ours.
-            let mut has_target = [false; 2];
+            let (mut has_target, mut is_present) = ([false; 2], [false; 2]);
             let is_here = |row: &usize| {
                 rows.code(Dimension::Category, *row) == category
                     && (by_product || sections.code(Dimension::Scene, *row) == scene)
@@ -178,13 +247,21 @@ impl Scan {
                 };
                 self.groups.add(at, facings, false);
                 self.groups.add(at + 2, facings * uncertain(first), facings);
+                if let Some(doubtful) = doubtful(row).checked_sub(1) {
+                    self.groups.add(at + 3, doubtful, facings);
+                }
+                if facings > 0 {
+                    let is_present = &mut is_present[usize::from(own(row) == 1)];
+                    self.groups.add(at + 4, !*is_present, false);
+                    *is_present = self.level == Level::Shelves;
+                }
                 if let Some(target) = target(row).checked_sub(1) {
                     let has_target = &mut has_target[usize::from(own(row) == 1)];
                     self.groups
                         .add(at + 1, facings * u64::from(WHOLE) >= target * all, true);
                     // The targets of several brands on one shelf add up.
                     self.groups
-                        .add(at + 3, target * all, if *has_target { 0 } else { all });
+                        .add(at + 5, target * all, if *has_target { 0 } else { all });
                     *has_target = self.level == Level::Shelves;
                 }
             }
@@ -201,7 +278,13 @@ impl Scan {
             least,
             unanswered,
             spot_check,
-        ] = visit.file.visits.numbers().map(|of| of(visit.index));
+            on_photos,
+            later @ ..,
+        ] = visit
+            .file
+            .visits
+            .numbers::<{ EXECUTION_COLUMNS.len() }>()
+            .map(|of| of(visit.index));
         let [answer] = visit.file.rows.numbers();
         let sums = [
             [score.saturating_sub(1), score.min(1)],
@@ -230,10 +313,30 @@ impl Scan {
             let finding = Finding {
                 value: least.unwrap_or(0) as u16,
                 is_open: least.is_none(),
+                is_on_word: on_photos > 0 && Some(on_photos - 1) < least,
                 must_stock: false,
             };
             let at = self.groups.start(key);
             self.add_finding(visit.store, mark, has_looked, at, finding);
+        }
+        let [facings_open, due, open, on_word] = later.map(|cell| cell.saturating_sub(1));
+        let due = due.max(agreed);
+        let bounds = [
+            ([as_planned, planned + facings_open], [facings_open, 0]),
+            (
+                [(due + found).saturating_sub(agreed + open), due],
+                [open, on_word],
+            ),
+        ];
+        for (bound, (sum @ [_, of], doubts @ [open, _])) in (1..).zip(bounds) {
+            // A spot check counts only for what it has looked at.
+            if of > spot_check * open
+                && visit.counted.is_first(mark + 1 + bound as u32)
+                && let Some(key) = key
+            {
+                let at = self.groups.start(key);
+                self.add_bound(at, bound, sum, doubts);
+            }
         }
         for row in visit.rows {
             if let Some(at) = self.group(visit.key, &visit.file.rows, row) {

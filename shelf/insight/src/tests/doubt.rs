@@ -46,11 +46,12 @@ fn an_open_question_never_beats_an_answer() {
 }
 
 #[test]
-fn only_what_both_periods_looked_at_can_change() {
+fn only_what_both_periods_have_checked_can_change() {
     let before = ["1", "2", ""].map(|store| stock(store, store, 1, "present"));
     for (now, change) in [
         (stock("a", "1", 2, "present"), None),
-        (asked("a", "1", 2), Some(-1.0)),
+        (asked("a", "1", 2), None),
+        (stock("a", "1", 2, "missing"), Some(-1.0)),
     ] {
         let after = [
             now,
@@ -135,9 +136,46 @@ fn a_later_visit_replaces_only_its_scenes() {
         };
         assert_eq!(
             [None, Some("main"), Some("display")].map(share),
-            [(41, 120), (40, 100), (1, 20)]
+            [(40, 100), (40, 100), (1, 20)]
         );
     }
+}
+
+#[test]
+fn a_part_is_no_change_and_neither_is_the_whole_after_it() {
+    let part = json!({"seen": 4, "bays": 6, "missing": []});
+    for (field, value, rows, changes) in [
+        ("series", json!(0), 2, 1),
+        ("series", json!(1), 2, 0),
+        ("part", part, 1, 0),
+    ] {
+        let mut later = shelf(2, "main", 40, 60);
+        later["sections"]["photographed"][0][field] = value;
+        let days = [
+            (MONDAY, vec![file(&[later])]),
+            (SUNDAY, vec![file(&[shelf(1, "main", 40, 100)])]),
+        ];
+        let answer = ask(View::Share, json!({}), &days);
+        assert_eq!(
+            (answer.rows.len(), answer.changes.len()),
+            (rows, changes),
+            "{field}"
+        );
+    }
+}
+
+#[test]
+fn a_competitors_distribution_counts_the_shelves_without_it() {
+    let mut other = shelf(2, "main", 5, 50);
+    (other["store"]["store"], other["shares"][0]["name"]) = (json!("2"), json!("Rival"));
+    let days = [(MONDAY, vec![file(&[shelf(1, "main", 40, 100), other])])];
+    assert_eq!(
+        counts(
+            &ask(View::Share, json!({"brand": "Rival"}), &days).rows[0],
+            "presence"
+        ),
+        (1, 2)
+    );
 }
 
 #[test]
@@ -167,6 +205,6 @@ fn a_file_from_before_scenes_and_bounds_still_counts() {
         0.5
     );
     let lines = |table| export::csv_lines(MONDAY, &Day::open(&days[0].1).unwrap(), table).unwrap();
-    assert!(lines(Table::Shares).ends_with(b",main\n") && lines(Table::Visits).ends_with(b",,,,,,,\n"));
-    assert!(lines(Table::Products).ends_with(b",,,0,0\n"));
+    assert!(lines(Table::Shares).ends_with(b",main,,0\n") && lines(Table::Visits).ends_with(b",,,,,,,\n"));
+    assert!(lines(Table::Products).ends_with(b",,,0,0,,\n"));
 }

@@ -79,6 +79,6 @@ async fn pictures(
 ) -> Result<Vec<Digest>, NodeError> {
     let found = service.catalogues.open(environment, revision).await?;
     let catalogue = found.ok_or(RequestError::Unknown)?;
-    let pictures = catalogue.products.iter().flat_map(|product| &product.pictures);
+    let pictures = catalogue.pictures().flat_map(|(_, pictures)| pictures);
     Ok(pictures.filter_map(|digest| digest.parse().ok()).collect())
 }

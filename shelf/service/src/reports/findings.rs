@@ -4,29 +4,45 @@ use rebound_proto::v1;
 use rebound_shelf::report::Report;
 use serde::{Deserialize, Serialize};
 
-use super::MadeFrom;
-
-/// The numbers of found, open and missing products and of unanswered requests, and the score.
+/// Earlier builds read `findings`, so its form cannot change.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Findings([u32; 4], Option<f64>);
+pub struct Findings {
+    /// The numbers of found, open and missing products and of unanswered requests, and the score.
+    findings: ([u32; 4], Option<f64>),
+    #[serde(default)]
+    on_word: u32,
+    #[serde(default)]
+    part: bool,
+}
 
 impl Findings {
     pub fn of(report: &Report) -> Findings {
         let stock = report.stock();
-        Findings(
-            [stock.present, stock.open(), stock.missing, report.unanswered()],
-            report.score_at_least(),
-        )
+        Findings {
+            findings: (
+                [stock.present, stock.open(), stock.missing, report.unanswered()],
+                report.score_at_least(),
+            ),
+            on_word: stock.on_word,
+            part: report.sections.has_part(),
+        }
     }
 
     /// `None` for the note of an earlier build.
     pub fn in_note(note: &str) -> Option<Findings> {
-        serde_json::from_str::<MadeFrom>(note).ok()?.findings
+        serde_json::from_str(note).ok()
     }
 }
 
 impl From<Findings> for v1::VisitFindings {
-    fn from(Findings([found, open, missing, unanswered], score_at_least): Findings) -> v1::VisitFindings {
+    fn from(
+        Findings {
+            findings,
+            on_word,
+            part,
+        }: Findings,
+    ) -> v1::VisitFindings {
+        let ([found, open, missing, unanswered], score_at_least) = findings;
         v1::VisitFindings {
             found,
             open,
@@ -34,6 +50,8 @@ impl From<Findings> for v1::VisitFindings {
             of: found + open + missing,
             unanswered,
             score_at_least,
+            on_word,
+            part_of_shelf: part,
         }
     }
 }

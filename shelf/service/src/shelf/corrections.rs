@@ -2,7 +2,7 @@
 //! it last. So each call is safe to repeat, also after it has failed half-way.
 
 use rebound_core::state::visits::{ASKED, VisitRef};
-use rebound_core::version::SUPERVISION;
+use rebound_core::version::{SUPERVISION, WHOLE_SHELF};
 use rebound_proto::v1;
 use rebound_service::authz::{OPERATE, allow};
 use rebound_service::documents::missing;
@@ -37,12 +37,17 @@ pub(super) async fn correct(
     let view = service
         .visit(call, request.timeout_us, VisitRef::Id(request.visit.clone()))
         .await?;
-    if view.cluster_version < SUPERVISION {
-        let why = format!("corrections need cluster version {SUPERVISION}; finalize the upgrade");
-        return Err(ApiError::invalid("version", why));
-    }
     let visit = &view.row.id;
     let mut new = draft::checked(request, &by.actor, view.now.0)?;
+    let needed = if new.label == Label::OtherCategory {
+        WHOLE_SHELF
+    } else {
+        SUPERVISION
+    };
+    if view.cluster_version < needed {
+        let why = format!("such corrections need cluster version {needed}; finalize the upgrade");
+        return Err(ApiError::invalid("version", why));
+    }
     let listed = service
         .reports
         .packs(environment, visit)

@@ -169,3 +169,32 @@ fn one_column_named_like_a_channel_makes_a_matrix_only_of_some_products() {
     assert_eq!(all.catalogue.products[0].name, "Skyr");
     assert_eq!(all.catalogue.must_stock, []);
 }
+
+#[test]
+fn promotional_material_is_listed_with_the_displays_and_survives_packing_and_an_export() {
+    let table = "Filiale;Marke;Werbemittel;Werbemittelart;Displays;Bild;bis\n7;Alpa;;;2;;\n7;Alpa;Sommer;Plakat;;s.jpg;31.08.2027\n";
+    let file = crate::import::File {
+        name: "a.csv".into(),
+        bytes: table.into(),
+    };
+    let import = crate::import::read(&[file]).unwrap();
+    assert_eq!(import.pictures[0].sku, "pos-material:Sommer");
+    let (mut catalogue, _) = Catalogue::default().with(import);
+    let rules = Vec::from_iter(
+        catalogue
+            .displays
+            .iter()
+            .map(|rule| (rule.subject(), &*rule.kind, rule.displays)),
+    );
+    assert_eq!(rules, [(("Sommer", ""), "plakat", 1), (("", "Alpa"), "", 2)]);
+    catalogue.pictures_mut().next().unwrap().1.push("a".repeat(64));
+    assert_eq!(
+        crate::pack::unpack(&crate::pack::pack(&catalogue)).unwrap(),
+        catalogue
+    );
+    let exported = crate::catalogue::export::files(&catalogue).pop().unwrap();
+    assert_eq!(
+        catalogue.with(crate::import::read(&[exported]).unwrap()).0,
+        catalogue
+    );
+}

@@ -102,6 +102,7 @@ fn catalogue(random: &mut SmallRng) -> Catalogue {
             brand: pick(random, &[String::new(), all.products[0].brand.clone()]),
             displays: random.random_range(0..3),
             period,
+            ..DisplayRule::default()
         }));
     }
     let places = (0..).zip(&all.products).map(|(at, product)| Place {

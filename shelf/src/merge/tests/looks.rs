@@ -94,8 +94,10 @@ fn two_bays_of_equal_packs_stay_two() {
     let mixed = ["aabbbcddee", "ffgghijjkk", "llmnnoopqq", "rrrssttuuv"];
     let rearranged = ["kkjjihggff", "vuuttssrrr", "eeddcbbbaa", "qqpoonnmll"];
     for [left, right] in [[[striped[0]; 4]; 2], [striped; 2], [mixed, rearranged]] {
-        let mut shelves = [drawn(&left, 1), drawn(&right, 2)];
-        merge(&mut shelves);
-        assert_eq!(count(&shelves), 80, "{left:?}");
+        for seed in 1..=20 {
+            let mut shelves = [drawn(&left, seed), drawn(&right, seed + 1)];
+            merge(&mut shelves);
+            assert_eq!(count(&shelves), 80, "seed {seed}: {left:?}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use crate::catalogue::{Catalogue, DisplayRule, Period, Scope};
 use crate::report::{Report, WhyNoDisplays};
 use crate::seen::{Object, Recognised};
 use crate::shelf::{Display, Fault, ItemRef};
-use crate::visit::{Outcome, Verdict};
+use crate::visit::{Outcome, SceneKind, Verdict};
 
 fn rule(scope: Scope, brand: &str, displays: u32) -> DisplayRule {
     DisplayRule {
@@ -14,6 +14,7 @@ fn rule(scope: Scope, brand: &str, displays: u32) -> DisplayRule {
         brand: brand.into(),
         displays,
         period: Period::default(),
+        ..DisplayRule::default()
     }
 }
 
@@ -144,4 +145,44 @@ fn without_an_agreement_nothing_is_compared() {
     assert_eq!(report.figures.displays, None);
     let report = visited(catalogue(), &[&[]]).report();
     assert_eq!((found(&report), report.figures.displays), (vec![], None));
+}
+
+#[test]
+fn a_photo_of_a_display_counts_for_the_brand_of_its_packs_and_in_no_share() {
+    let catalogue = agreed(vec![
+        rule(Scope::AllStores, "Holmara", 1),
+        rule(Scope::AllStores, "Velda", 2),
+    ]);
+    let mut visited = Visited::new(catalogue, &["oat*2 corn*6", "?Holmara*9 ?Velda", "?Greniva*5"]);
+    visited.visit.photos[0].job += 1;
+    visited
+        .visit
+        .scenes
+        .insert(visited.visit.photos[1].job, SceneKind::Display);
+    let report = visited.report();
+    assert_eq!(
+        found(&report),
+        [
+            ("Holmara", 1, 1, None),
+            ("Velda", 0, 2, Some(WhyNoDisplays::NotSought))
+        ]
+    );
+    let [rival] = &report.promotions[..] else {
+        panic!("{:?}", report.promotions)
+    };
+    assert_eq!(
+        (rival.name(), rival.own, rival.places[0].photo),
+        ("Greniva", false, 2)
+    );
+    assert_eq!(Some(report.shares[0].facings), ratio(6, 8));
+    assert_eq!(report.requests[0].text, "Photograph the display of Velda.");
+    for (verdict, counts) in [
+        (Verdict::Wrong, (1, 0, 2)),
+        (Verdict::Done, (3, 2, 0)),
+        (Verdict::NotPossible, (1, 0, 0)),
+    ] {
+        visited.answer(&report.requests[0].id, verdict);
+        let bound = visited.report().figures.bounds.displays.unwrap();
+        assert_eq!((bound.count, bound.on_word, bound.open), counts);
+    }
 }

@@ -28,7 +28,9 @@ fn a_photo_with_too_few_recognised_packs_gives_no_shares_gaps_or_score() {
         "Too few packs were recognised on photo 1: 9 found, 1 of them with a product or brand. \
          So there are no shares, gaps or score for that shelf."
     );
-    assert_eq!((&report.figures, report.shares.len()), (&Figures::default(), 0));
+    let mut figures = report.figures.clone();
+    assert_eq!(figures.bounds.share_targets.take().unwrap().open, 1);
+    assert_eq!((figures, report.shares.len()), (Figures::default(), 0));
     assert_eq!(report.shelves[0].shelf.as_ref().unwrap().gaps, []);
     assert_eq!(not_checked(&report), [("nut", WhyNotChecked::NotRecognised)]);
     assert_eq!(report.not_checked[0].cause, Some(Cause::TooFewRecognised));

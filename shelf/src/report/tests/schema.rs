@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::store::{Visited, catalogue};
+use crate::look::Look;
 use crate::price::Price;
+use crate::report::bays::Design;
 use crate::report::{
-    Cause, DisplayCheck, Language, Listing, NotChecked, Overlap, Presence, PriceNotChecked, Problem, Report,
-    Section, Warning, WhyNoDisplays, WhyNoPrice, WhyNotChecked,
+    Cause, DisplayCheck, Language, Listing, NotChecked, Overlap, PhotoRequest, Presence, PriceNotChecked,
+    Problem, Report, Section, Subject, Warning, WhyNoDisplays, WhyNoPrice, WhyNotChecked,
 };
 use crate::shelf::{Display, Fault, ItemRef};
 use crate::visit::{Answer, Outcome, SceneKind, Verdict};
@@ -145,6 +147,7 @@ fn everything() -> Report {
     second.gaps.iter_mut().for_each(|gap| gap.duplicate_of = place);
     second.displays = vec![Display {
         brand: Some("Holmara".into()),
+        material: Some("Summer".into()),
         area: second.facings[0].area,
         duplicate_of: place,
         maybe_duplicate_of: place,
@@ -232,11 +235,36 @@ fn everything() -> Report {
     let section = |scene| Section {
         scene,
         visit: "sunday".into(),
+        previous: "friday".into(),
+        part: Some(Default::default()),
         facings: [("oat".into(), 2)].into(),
         shares: report.shares.clone(),
         ..report.sections.photographed[0].clone()
     };
     report.sections.left_out = SceneKind::NAMED.map(section).into();
+    report.sections.left_out[0].bays[0].designs.push(Design {
+        look: Look::new(1, [0; 64]),
+        facings: 2,
+    });
+    let first = report.shelves[0].shelf.as_mut().expect("it was read");
+    (first.left_out, first.facings[0].counted_for) = (vec![region.area], Some("Dorn".into()));
+    let subjects = [
+        Subject::Shelf {
+            scene: SceneKind::Main,
+            category: "tea".into(),
+            seen: 4,
+            bays: 6,
+            brands: Vec::new(),
+        },
+        Subject::Display {
+            brand: "Dorn".into(),
+            material: String::new(),
+        },
+    ];
+    visited.answer("display:Dorn", Verdict::Done);
+    report.requests = subjects
+        .map(|subject| PhotoRequest::new(subject, &visited.visit.answers, report.language.texts()))
+        .into();
     let statuses = [
         Presence::Present,
         Presence::Missing,
@@ -262,6 +290,12 @@ fn everything() -> Report {
         agreed: 2,
         found: 1,
         certain: 1,
+        on_word: 1,
+        own: true,
+        material: "Summer".into(),
+        kind: "poster".into(),
+        picture: "ab".into(),
+        places: vec![region],
         why_not_checked: Some(why),
     };
     report.displays = whys.map(displays).into();

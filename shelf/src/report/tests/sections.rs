@@ -43,7 +43,14 @@ fn a_small_part_is_the_main_shelf_only_if_the_rep_says_so() {
         assert_eq!(after(None, STACK), (Other, 0));
         assert_eq!(after(Some(Display), STACK), (Display, 0));
         assert_eq!(after(Some(Cooler), STACK), (Cooler, 0));
-        assert_eq!(after(Some(Main), STACK), (Main, 3));
+        let mut named = visited(&[(Some(Main), STACK)], Some(last));
+        // A report without bays cannot be matched, so the scene decides.
+        assert_eq!(
+            outcome(&named),
+            (Main, if last == &of_earlier_version { 3 } else { 0 })
+        );
+        named.answer("shelf:main:cereals", Verdict::Wrong);
+        assert_eq!(outcome(&named), (Main, 3));
         assert_eq!(after(None, "corn*3 rice*3 wheat*2\n_*14"), (Main, 3), "sold out");
     }
     assert!(part.is_spot_check() && !aisle.is_spot_check());
@@ -56,9 +63,9 @@ fn a_small_part_is_the_main_shelf_only_if_the_rep_says_so() {
 fn what_stands_only_in_the_cooler_is_missed_only_there() {
     let both = visited(&[(None, "oat*4 corn*4"), (Some(Cooler), "oat*2 nut*4")], None).report();
     let sizes = Vec::from_iter(
-        both.shares_by_scene()
+        both.shares_by_section()
             .iter()
-            .map(|(scene, all)| (*scene, all[0].facings.of)),
+            .map(|(section, all)| (section.unwrap().scene, all[0].facings.of)),
     );
     assert_eq!(
         (sizes, both.shares[0].facings.of),
@@ -94,6 +101,20 @@ fn the_score_for_people_counts_what_was_not_photographed() {
     );
     let page = crate::page::render(&report);
     assert!(page.contains("1 found, 1 open, of 2") && page.contains("at least 75%"));
+}
+
+#[test]
+fn unread_prices_and_a_planogram_on_no_photo_stay_in_the_score() {
+    let catalogue = catalogue()
+        .prices(&[("oat", 199), ("nut", 199)])
+        .planned("mint*3 lemon*3");
+    let figures = Visited::new(catalogue, &["oat*4=199 nut*4=?"]).report().figures;
+    assert_eq!(figures.bounds.price_compliance, Bound::new(ratio(1, 1), 1));
+    assert_eq!(figures.bounds.planogram_compliance, Bound::new(None, 6));
+    assert_eq!(
+        (figures.perfect_store, figures.perfect_store_at_least),
+        (Some(1.0), Some(0.25))
+    );
 }
 
 #[test]
@@ -138,4 +159,12 @@ fn an_offer_below_the_agreed_price_is_not_a_wrong_price() {
         ];
         assert_eq!(found, [is_offer; 3], "{cents} {colours:?} {text}");
     }
+}
+
+#[test]
+fn a_display_of_unknown_packs_leaves_the_shelf_its_figures() {
+    let alone = visited(&[(None, AISLE)], None).report();
+    let both = visited(&[(None, AISLE), (Some(Display), "?*9")], None).report();
+    assert!(alone.figures.perfect_store.is_some());
+    assert_eq!((both.figures, both.shares), (alone.figures, alone.shares));
 }

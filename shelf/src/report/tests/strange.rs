@@ -56,6 +56,7 @@ impl Dice {
     fn shelf(&mut self) -> Shelf {
         Shelf {
             cut: Cut::default(),
+            left_out: self.list(Dice::area),
             width: self.number(),
             height: self.number(),
             rows: self.number(),
@@ -82,6 +83,7 @@ impl Dice {
                 duplicate_of: None,
             }),
             displays: self.list(|dice| Display {
+                material: dice.maybe(Dice::name),
                 brand: dice.maybe(Dice::name),
                 area: dice.area(),
                 duplicate_of: dice.maybe(Dice::place),
@@ -128,6 +130,7 @@ impl Dice {
             brand: dice.name(),
             displays: dice.number(),
             period: Period::default(),
+            ..DisplayRule::default()
         });
         catalogue.displays.sort();
         catalogue

@@ -51,7 +51,7 @@ async fn list_visit_packs(caller: Caller, Path(id): Path<String>) -> Result<Json
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewCorrection {
-    #[schema(pattern = "^(product|not-in-catalogue|not-a-pack|not-here)$")]
+    #[schema(pattern = "^(product|not-in-catalogue|not-a-pack|not-here|other-category)$")]
     label: String,
     /// Only with `product` and `not-here`.
     sku: Option<String>,

@@ -299,7 +299,7 @@ async fn import(
     }
     let writes = confirmation.is_some() && after == newest;
     let mut pictures = None;
-    if draft.has_products || !uploads.is_empty() {
+    if draft.has_products || !draft.pictures.is_empty() || !uploads.is_empty() {
         let found = lease.run(|| find_uploaded(&draft.catalogue, &draft.pictures, &uploads))?;
         pictures = Some(add_pictures(caller, &mut lease, &mut draft.catalogue, found, !writes).await?);
         lease.run(|| draft.changes = between(&before, &draft.catalogue))?;

@@ -116,7 +116,7 @@ async fn list_reports(caller: Caller, Query(paging): Query<Paging>) -> Result<Js
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewAnswer {
-    /// For an action or a retake: `done`, `not-possible` or `wrong`. For a question: `yes` or `no`.
+    /// For an action, a retake or a request: `done`, `not-possible` or `wrong`. For a question: `yes` or `no`.
     #[schema(pattern = "^(done|not-possible|wrong|yes|no)$")]
     verdict: String,
     /// A remark of at most 1000 bytes.
@@ -134,7 +134,7 @@ struct Answered {
     learnt: Option<String>,
 }
 
-/// Answers an action, a retake or a question of a report.
+/// Answers an action, a retake, a request or a question of a report.
 ///
 /// It replaces an earlier answer to the same thing. The current report has it at once.
 #[utoipa::path(put, path = "/v1/visits/{id}/answers/{action}", tag = "visits", request_body = NewAnswer,

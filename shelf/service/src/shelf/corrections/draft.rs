@@ -6,6 +6,7 @@ use rebound_proto::v1;
 use rebound_service::ApiError;
 use rebound_service::documents::DocumentStore;
 use rebound_shelf::correction::{Correction, Label, Place, Sample};
+use rebound_shelf::look::Look;
 use rebound_shelf::report::{ListedPack, Presence, Report};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -16,6 +17,8 @@ use crate::results::seen;
 
 /// Maximum number of packs in a request.
 const PACKS_MAX: usize = 100;
+/// Most designs of another category that one correction teaches.
+const DESIGNS_MAX: usize = 30;
 /// Shortest side of an added pack, in pixels.
 const SIDE_LEAST: i32 = 8;
 
@@ -24,7 +27,7 @@ pub fn checked(request: v1::CorrectRequest, author: &str, at_us: u64) -> Result<
     let label = Label::named(&request.label).ok_or_else(|| {
         ApiError::invalid(
             "label",
-            "must be product, not-in-catalogue, not-a-pack or not-here",
+            "must be product, not-in-catalogue, not-a-pack, not-here or other-category",
         )
     })?;
     if label.has_product() == request.sku.is_empty() {
@@ -39,7 +42,7 @@ pub fn checked(request: v1::CorrectRequest, author: &str, at_us: u64) -> Result<
             format!("must be 1 to {PACKS_MAX}, or none for not-here"),
         ));
     }
-    if request.add && (request.places.len() != 1 || label == Label::NotAPack) {
+    if request.add && (request.places.len() != 1 || label.removes()) {
         return Err(ApiError::invalid(
             "add",
             "needs one place, and the label product or not-in-catalogue",
@@ -91,7 +94,11 @@ pub async fn complete(
             .take_while(|one| one.uri == first.uri);
         appearances.extend(on_photo.map(|one| Appearance::of(&seen, one.place.area)));
     }
-    for at in varied(&Vec::from_iter(&appearances), |_| true) {
+    let chosen = match new.label {
+        Label::OtherCategory => each_design(&appearances),
+        _ => varied(&Vec::from_iter(&appearances), |_| true),
+    };
+    for at in chosen {
         let Appearance { look, quality } = appearances[at].clone();
         new.samples.push(Sample {
             look,
@@ -100,6 +107,17 @@ pub async fn complete(
         });
     }
     Ok(())
+}
+
+/// One pack of each design, so that later visits leave out all these goods.
+fn each_design(all: &[Appearance]) -> Vec<usize> {
+    let mut chosen: Vec<usize> = Vec::new();
+    for (at, pack) in all.iter().enumerate() {
+        if chosen.len() < DESIGNS_MAX && chosen.iter().all(|known| all[*known].likeness(pack) < Look::SAME) {
+            chosen.push(at);
+        }
+    }
+    chosen
 }
 
 /// Gives the correction all places of its packs. Returns one sample for each pack, still without its look.
