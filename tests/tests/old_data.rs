@@ -16,6 +16,12 @@ use serde_json::{Value, json};
 /// Fields that may differ, because they hold no stored data: a setting's description and its bounds.
 const NOT_STORED: [&str; 4] = ["what", "meaning", "min", "max"];
 
+/// `monday` has answers that no revision stores yet, so its report is computed anew. Its unread price now lowers the score.
+const CORRECTED: [&str; 2] = [
+    "`report monday --in-environment north`.figures.perfect_store_at_least: was 0.6667, is 0.3334",
+    "`visit list --same-photos --in-environment north`[2].findings.score_at_least: was 0.6667, is 0.3334",
+];
+
 /// The content of a folder's `answers.json`.
 fn kept(folder: &Path) -> Value {
     let text = fs::read_to_string(folder.join("answers.json")).expect("it can be read");
@@ -37,6 +43,10 @@ fn differences(old: &Value, new: &Value, path: &str) -> Vec<String> {
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => (0..old.len())
             .flat_map(|at| differences(&old[at], &new[at], &format!("{path}[{at}]")))
             .collect(),
+        // A view lists the names of its figures, and new ones come last.
+        (Value::Array(old), Value::Array(new)) if path.ends_with(".figures") && new.starts_with(old) => {
+            Vec::new()
+        }
         _ if old == new || old.is_null() => Vec::new(),
         // Tokens expire by the wall clock.
         _ if old == "valid" && new == "expired" => Vec::new(),
@@ -65,6 +75,7 @@ fn assert_answers_as_before(cluster: &OldCluster, folder: &Path) {
     let found: Vec<String> = answers
         .iter()
         .flat_map(|(line, old)| answer_differences(old, &cluster.json(line), &format!("`{line}`")))
+        .filter(|difference| !CORRECTED.contains(&difference.as_str()))
         .collect();
     assert!(found.is_empty(), "{}:\n{}", folder.display(), found.join("\n"));
     cluster.json("audit verify");

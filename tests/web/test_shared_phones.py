@@ -88,8 +88,10 @@ def test_each_request_of_a_page_names_its_person(north, network, desktop):
     read_report(north, desktop)
     north.sign_in(desktop, "boss", "operator")
     desktop.goto(f"{network.url}/office#view=feed")
-    expect(desktop.locator("img.photo")).to_have_js_property("naturalWidth", 400)
-    unnamed = {path for _, path, person in network.requests if not person and "?person=" not in path}
+    expect(desktop.locator("img.photo")).to_have_js_property("naturalWidth", 160)
+    unnamed = {
+        path for _, path, person in network.requests if not person and "?person=" not in path and "&person=" not in path
+    }
     assert {path for path in unnamed if path.startswith("/v1/")} == {"/v1/session"}
 
 

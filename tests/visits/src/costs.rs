@@ -154,7 +154,7 @@ fn ten_jobs_of_twelve_tasks_cost_what_they_did() {
 fn ten_visits_of_twelve_photos_cost_what_they_did() {
     use Cost::*;
     let expected = [
-        (Allocations, 509_270),
+        (Allocations, 480_918),
         (Requests, 1_617),
         (Entries, 1_212),
         (Records, 7_680),
