@@ -65,7 +65,11 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
         if maps.contains_key(&[first, second]) {
             continue;
         }
-        let is_certain = found.is_certain() && !atlas.contradicts([first, second], &found, &views);
+        let is_certain = if found.is_certain() {
+            !atlas.contradicts([first, second], &found, &views)
+        } else {
+            atlas.confirms([first, second], &found, &views)
+        };
         let members = |&[ours, theirs]: &[usize; 2]| [[first, ours], [second, theirs]];
         let same: Vec<[Member; 2]> = found.pairs.iter().map(members).collect();
         let is_facing = |[[photo, item], _]: &&[Member; 2]| views[*photo].items[*item].kind == Kind::Facing;

@@ -39,6 +39,17 @@ impl Atlas {
             .is_some_and(|chain| is_elsewhere(&found.pairs, &chain, photos.map(|photo| &views[photo])))
     }
 
+    /// True if a chain puts each matched item of `found` on its partner. That settles a doubt between two alignments.
+    pub fn confirms(&self, photos: [usize; 2], found: &Alignment, views: &[View]) -> bool {
+        let [first, second] = photos.map(|photo| &views[photo]);
+        self.chain(photos).is_some_and(|chain| {
+            found.pairs.iter().all(|&[ours, theirs]| {
+                squared_distance(first.items[ours].centre, chain.apply(second.items[theirs].centre))
+                    < (first.facing / 2.0).powi(2)
+            })
+        })
+    }
+
     /// True if a chain puts the middle of the second photo on the first.
     pub fn stacks(&self, photos @ [first, second]: [usize; 2], views: &[View]) -> bool {
         self.chain(photos).is_some_and(|chain| {

@@ -60,11 +60,26 @@ impl<'a> Aisle<'a> {
             fixture.shelves[twin.unwrap_or(0) * SHELVES as usize + row].stands =
                 fixture.shelves[row].stands.clone();
         }
-        let mut facings = Vec::new();
-        for stand in fixture.shelves.iter_mut().flat_map(|shelf| &mut shelf.stands) {
-            stand.places.fill_with(|| !rng.chance(SOLD_PERCENT));
-            facings.extend((0..stand.facings()).map(|_| stand.product));
+        // Twins with the very same gaps are a known limit: see "Limits" in docs/shelves/COUNTING.md.
+        loop {
+            for stand in fixture.shelves.iter_mut().flat_map(|shelf| &mut shelf.stands) {
+                stand.places.fill_with(|| !rng.chance(SOLD_PERCENT));
+            }
+            let places = |bay: usize| {
+                let shelves = &fixture.shelves[bay * SHELVES as usize..][..SHELVES as usize];
+                shelves
+                    .iter()
+                    .flat_map(|shelf| &shelf.stands)
+                    .map(|stand| &stand.places)
+            };
+            if twin.is_none_or(|twin| places(twin).ne(places(0))) {
+                break;
+            }
         }
+        let stands = fixture.shelves.iter().flat_map(|shelf| &shelf.stands);
+        let facings = stands
+            .flat_map(|stand| (0..stand.facings()).map(|_| stand.product))
+            .collect();
         let (plan, (width, height)) = (layout::plan(&mut rng, &fixture, &walk, &print), walk.scene);
         let (canvas, _) = shelf::draw(&mut rng, fonts, &plan, width, height);
         Aisle {
