@@ -15,6 +15,11 @@ def price(steps, at):
     return before[-1] if before else steps[0][1]
 
 
+def cost(rate, us):
+    """What a rate for an hour comes to. Each part of a bill is rounded up to a millionth of a USD."""
+    return -(-rate * us // HOUR)
+
+
 def runs(events):
     """When each machine ran: (from, to, was it taken back), one for each start."""
     lives = {}
@@ -50,18 +55,17 @@ def main(path):
             if until is None or until <= since:
                 continue  # it was ended before it ran
             billed = max(until, since + MINUTE)
-            total += (billed - since) * (terms["address"] + terms["volume"]) / HOUR
             if at + 1 < len(life):  # it stood still until then
-                total += max(0, life[at + 1][0] - until) * terms["volume"] / HOUR
+                total += cost(terms["volume"], max(0, life[at + 1][0] - until))
             elif ends.get(machine, until) > until:
-                total += (ends[machine] - until) * terms["volume"] / HOUR
-            if taken and market == "spot" and terms["first_hour_free"] and until - since < HOUR:
-                continue
+                total += cost(terms["volume"], ends[machine] - until)
+            free = taken and market == "spot" and terms["first_hour_free"] and until - since < HOUR
             cuts = [since] + [cut for cut, _ in steps if since < cut < billed] + [billed]
-            total += sum((b - a) * price(steps, a) / HOUR for a, b in zip(cuts, cuts[1:]))
+            for a, b in zip(cuts, cuts[1:]):
+                total += sum(cost(rate, b - a) for rate in (terms["address"], terms["volume"], 0 if free else price(steps, a)))
     own, said = round(total / 1e6, 2), round(figures["cost_usd"], 2)
     print(f"{len(ends)} machines: {total / 1e6:.4f} USD; the run says {figures['cost_usd']:.4f}")
-    # The run rounds each part of its bill up to a millionth of a USD, so allow a small difference.
+    # The run prints four decimals, so equal bills can round to different cents.
     return 0 if abs(own - said) < 0.005 or abs(total / 1e6 - figures["cost_usd"]) < 0.001 else 1
 
 
