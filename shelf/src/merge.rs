@@ -49,7 +49,7 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
         .zip(0..)
         .filter_map(|(shelf, photo)| Some((shelf.as_ref()?, photo)));
     let mut read: Vec<(&Shelf, u32)> = read.collect();
-    // The result must not depend on the order of the photos, so compare them sorted by content.
+    // Only twin bays may depend on the order of the photos, so compare them sorted by content.
     read.sort();
     let (read, photos): (Vec<&Shelf>, Vec<u32>) = read.into_iter().unzip();
     let mut views = View::all(&read);
@@ -61,7 +61,9 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
     let mut overlaps = Vec::new();
     let mut maps = Maps::new();
     let mut atlas = Atlas::new(views.len());
-    for ([first, second], found) in links(&views) {
+    let mut links = links(&views);
+    let ambiguous = twins::unfold(&mut links, &views, &photos);
+    for ([first, second], found) in links {
         if maps.contains_key(&[first, second]) {
             continue;
         }
@@ -86,6 +88,7 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
         overlaps.push(Overlap {
             photos: [one.min(other), one.max(other)],
             merged,
+            ambiguous: ambiguous.contains(&first) || ambiguous.contains(&second),
             duplicates: same.iter().filter(is_facing).count() as u32,
         });
     }
@@ -136,7 +139,6 @@ fn links(views: &[View]) -> Vec<Link> {
             .cmp(&trust(a))
             .then(b.certainty().total_cmp(&a.certainty()))
     });
-    twins::unfold(&mut found, views);
     found
 }
 

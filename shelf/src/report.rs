@@ -391,6 +391,9 @@ pub struct Overlap {
     /// True: what both photos show is counted once. False: the evidence is too weak for that, so products may count
     /// twice.
     pub merged: bool,
+    /// True if the shelf has bays that look the same, and one of the photos may show either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
     /// How many facings both photos show whole.
     pub duplicates: u32,
 }

@@ -100,7 +100,7 @@ fn catalogue(brand: &str, assortment: &Assortment, fonts: &Fonts, dir: &Path) ->
 }
 
 /// What is wrong with the figures of this seed's shelf. Two of three seeds have twin bays.
-fn faults(seed: u64) -> Vec<String> {
+fn faults(seed: u64, sold_percent: u32) -> Vec<String> {
     if !recogniser::runtime_is_here()
         || !Need::MODELS.met(recogniser::shipped().join("shelf/rec.onnx").exists())
     {
@@ -111,6 +111,7 @@ fn faults(seed: u64) -> Vec<String> {
     let mut aisle = Aisle::new(
         seed,
         [None, Some(2), Some(1)][seed as usize % 3],
+        sold_percent,
         &assortment,
         &fonts,
     );
@@ -120,10 +121,12 @@ fn faults(seed: u64) -> Vec<String> {
     let index = catalogue(ours, &assortment, &fonts, dir.path());
     let all = photos(&mut aisle, dir.path());
     let mut rng = SmallRng::seed_from_u64(seed);
-    let mut report = |names: &str, last: Option<&Report>| {
+    let mut report = |names: &str, is_shuffled: bool, last: Option<&Report>| {
         let mut photos = all.clone();
         photos.retain(|photo| names.split(' ').any(|name| photo.uri.starts_with(name)));
-        photos.shuffle(&mut rng);
+        if is_shuffled {
+            photos.shuffle(&mut rng);
+        }
         (0..)
             .zip(&mut photos)
             .for_each(|(at, photo)| (photo.task, photo.uri) = (at, at.to_string()));
@@ -144,31 +147,47 @@ fn faults(seed: u64) -> Vec<String> {
             },
         )
     };
-    let (first, mut faults) = (report("wide", None), Vec::new());
+    let (first, mut faults) = (report("wide", false, None), Vec::new());
     let (count, share) = (
         brands.len() as f64,
         facings_of(&ours) as f64 / brands.len() as f64,
     );
-    for way in [
+    let mut walks_off = 0;
+    let ways = [
         "wide",
         "upright",
         "close",
         "slanted",
         "wide close-2",
         "wide upright close slanted",
-    ] {
-        let found = report(way, Some(&first));
+    ];
+    for (way, is_shuffled) in ways.into_iter().flat_map(|way| [(way, false), (way, true)]) {
+        let found = report(way, is_shuffled, Some(&first));
         let facings = found.shares[0].facings;
         let line = format!(
-            "seed {seed}, {way}: {facings:?} against {share:.3} of {count}; {:?}",
+            "seed {seed}, {way}, shuffled {is_shuffled}: {facings:?} against {share:.3} of {count}; {:?}",
             found.requests
         );
         println!("{line}");
         let is_off = (f64::from(facings.of) / count - 1.0).abs() > COUNT_OFF_MAX
             || (facings.share - share).abs() > SHARE_OFF_MAX;
-        faults.extend((is_off || found.is_spot_check()).then_some(line));
+        // No content tells identical twins apart. A report that has them wrong must say that it is in doubt.
+        let is_excused = aisle.has_identical_twins && found.shares[0].uncertain;
+        walks_off += usize::from(is_off && !is_shuffled && !way.contains(' '));
+        faults.extend(((is_off || found.is_spot_check()) && !is_excused).then_some(line));
     }
-    if !report("upright-0 upright-1 upright-2", Some(&first)).is_spot_check() {
+    if walks_off > 1 {
+        faults.push(format!(
+            "seed {seed}: the order of the photos has not helped on {walks_off} of 4 walks"
+        ));
+    }
+    if !report(
+        "upright-0 upright-1 upright-2",
+        !aisle.has_identical_twins,
+        Some(&first),
+    )
+    .is_spot_check()
+    {
         faults.push(format!("seed {seed}: half of the shelf is taken for the whole"));
     }
     faults
@@ -176,11 +195,20 @@ fn faults(seed: u64) -> Vec<String> {
 
 #[test]
 fn a_shelf_with_twin_bays_has_the_same_figures_on_any_photos() {
-    assert_eq!(faults(1), [""; 0]);
+    assert_eq!(faults(1, 12), [""; 0]);
 }
 
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn more_shelves_have_the_same_figures_on_any_photos() {
-    assert_eq!(Vec::from_iter((2..=12).flat_map(faults)), [""; 0]);
+    assert_eq!(
+        Vec::from_iter((2..=12).flat_map(|seed| faults(seed, 12))),
+        [""; 0]
+    );
+}
+
+#[test]
+#[ignore = "takes a minute or more: make test-long"]
+fn full_twin_bays_stay_two_or_make_the_shares_uncertain() {
+    assert_eq!([13, 14, 16, 17].map(|seed| faults(seed, 0)).concat(), [""; 0]);
 }

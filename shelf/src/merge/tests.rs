@@ -86,6 +86,7 @@ fn what_two_photos_show_counts_once_and_the_fixture_is_put_together() {
         [Overlap {
             photos: [0, 2],
             merged: true,
+            ambiguous: false,
             duplicates: 9
         }]
     );
@@ -182,6 +183,7 @@ fn photos_of_the_upper_and_lower_half_of_a_fixture_are_put_together() {
         [Overlap {
             photos: [0, 1],
             merged: true,
+            ambiguous: false,
             duplicates: 20
         }]
     );
@@ -199,6 +201,7 @@ fn packs_that_a_side_cuts_off_show_how_photos_overlap() {
     let overlap = |merged| Overlap {
         photos: [0, 1],
         merged,
+        ambiguous: false,
         duplicates: 2,
     };
     let mut weak = overlapping.clone();
@@ -321,6 +324,7 @@ fn groups_without_an_end_in_sight_are_not_merged() {
         [Overlap {
             photos: [0, 1],
             merged: false,
+            ambiguous: false,
             duplicates: 15
         }]
     );

@@ -1,7 +1,8 @@
 //! Keeps twin bays apart. Start with [`unfold`].
 //!
 //! Twins have the same products in the same places, so their photos match better than true neighbours do. Joining them
-//! folds the shelf onto itself. The sign of a fold is a flawless link that contradicts the others.
+//! folds the shelf onto itself. The sign of a fold is a flawless link that contradicts the others. Mostly their gaps
+//! tell which link is wrong. If not, the order of the photos decides.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -14,6 +15,15 @@ use super::view::View;
 const WORK_MAX: usize = 1_000_000;
 /// If two photos lie on each other and have no link, that counts as this many flaws.
 const UNLINKED: usize = 2;
+/// Two layouts are equally good if their flaws differ by at most this.
+const NOISE: usize = 1;
+/// On a walk along the shelf, a photo overlaps one of the last two. It has at most one jump for each twenty photos.
+const STEP_MAX: u32 = 2;
+const PHOTOS_PER_JUMP: usize = 20;
+/// Each step of a walk moves the camera by at least this fraction of a photo.
+const MOVED: f64 = 0.2;
+/// It changes the size of packs by a factor in this range.
+const STEADY: std::ops::Range<f64> = 0.87..1.15;
 
 /// One way to put all photos together. Its lists are indexes of links.
 struct Layout {
@@ -25,13 +35,17 @@ struct Layout {
     cost: (usize, Reverse<usize>),
 }
 
-/// Reorders `links`, the most trusted first, if another order gives a shelf with fewer contradictions.
-pub fn unfold(links: &mut Vec<Link>, views: &[View]) {
+/// Reorders `links`, the most trusted first, if another order gives a shelf with fewer contradictions. `numbers` says in
+/// which order the photos were taken. Returns the photos that fit a second place too.
+pub fn unfold(links: &mut Vec<Link>, views: &[View], numbers: &[u32]) -> BTreeSet<usize> {
     if !links.iter().any(|(_, found)| found.is_flawless()) {
-        return;
+        return BTreeSet::new();
     }
     let mut best = Layout::new(0..links.len(), links, views);
-    let (first_cost, mut tries) = (best.cost, 0..WORK_MAX / (links.len() + views.len().pow(2)));
+    let (first_tree, mut tries) = (
+        best.tree.clone(),
+        0..WORK_MAX / (links.len() + views.len().pow(2)),
+    );
     loop {
         let swaps = best
             .against
@@ -49,14 +63,57 @@ pub fn unfold(links: &mut Vec<Link>, views: &[View]) {
             _ => break,
         }
     }
-    if best.cost < first_cost {
+    let ambiguous = BTreeSet::from_iter(best.against.iter().flat_map(|link| links[*link].0));
+    if !ambiguous.is_empty() {
+        let walks = [1.0, -1.0].map(|direction| Layout::of_walk(direction, links, views, numbers));
+        let fitting = walks
+            .into_iter()
+            .flatten()
+            .filter(|walk| walk.cost.0 <= best.cost.0 + NOISE);
+        best = fitting
+            .max_by_key(|walk| {
+                walk.tree
+                    .iter()
+                    .map(|link| links[*link].1.pairs.len())
+                    .sum::<usize>()
+            })
+            .unwrap_or(best);
+    }
+    if best.tree != first_tree {
         let mut numbered = Vec::from_iter(links.drain(..).enumerate());
         numbered.sort_by_key(|(at, _)| !best.tree.contains(at));
         links.extend(numbered.into_iter().map(|(_, link)| link));
     }
+    ambiguous
 }
 
 impl Layout {
+    /// Places each photo by those taken just before it, on a walk to the right (1) or to the left (-1). `None`: the rep
+    /// has not walked that way.
+    fn of_walk(direction: f64, links: &[Link], views: &[View], numbers: &[u32]) -> Option<Layout> {
+        let step = |link: &usize| {
+            let ([first, second], found) = &links[*link];
+            let middle = found.map.apply(views[*second].size.map(|side| side / 2.0));
+            let [across, down] = [0, 1].map(|axis| middle[axis] / views[*first].size[axis] - 0.5);
+            let ahead = if numbers[*first] < numbers[*second] {
+                direction * across
+            } else {
+                -direction * across
+            };
+            let photos = numbers[*first].abs_diff(numbers[*second]);
+            let is_jump = photos > STEP_MAX
+                || !STEADY.contains(&found.map.scale())
+                || ahead < -MOVED
+                || (ahead < MOVED && down.abs() < MOVED);
+            (is_jump, photos)
+        };
+        let mut order = Vec::from_iter(0..links.len());
+        order.sort_by_cached_key(step);
+        let walk = Layout::new(order.into_iter(), links, views);
+        let jumps = walk.tree.iter().filter(|link| step(link).0).count();
+        (jumps * PHOTOS_PER_JUMP <= walk.tree.len()).then_some(walk)
+    }
+
     fn new(order: impl Iterator<Item = usize>, links: &[Link], views: &[View]) -> Layout {
         let (mut atlas, mut tree) = (Atlas::new(views.len()), Vec::new());
         for at in order {

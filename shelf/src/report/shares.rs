@@ -137,14 +137,16 @@ fn count<'a>(
     categories
 }
 
-/// The categories whose facings may be counted twice. Such a category appears on two photos that seem to overlap but
-/// were not merged.
+/// The categories whose facings may be miscounted. Such a category appears on two photos that seem to overlap but
+/// were not merged, or that may show twin bays.
 fn uncertain<'a>(scene: &Scene<'a>, overlaps: &[Overlap]) -> BTreeSet<&'a str> {
     let categories = |photo: u32| -> BTreeSet<&'a str> {
         let packs = scene.packs.get(photo as usize).into_iter().flatten();
         packs.map(|pack| pack.category.unwrap_or_default()).collect()
     };
-    let pairs = overlaps.iter().filter(|overlap| !overlap.merged);
+    let pairs = overlaps
+        .iter()
+        .filter(|overlap| !overlap.merged || overlap.ambiguous);
     let shared = pairs.flat_map(|overlap| {
         let [one, other] = overlap.photos.map(categories);
         &one & &other

@@ -119,6 +119,7 @@ fn shares_are_uncertain_if_photos_may_show_the_same_facings() {
         visited.overlaps = vec![Overlap {
             photos: [0, 1],
             merged,
+            ambiguous: false,
             duplicates: 1,
         }];
         let shares = visited

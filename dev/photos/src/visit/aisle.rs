@@ -12,8 +12,6 @@ use crate::fonts::Fonts;
 use crate::rng::Rng;
 use crate::{photo, shelf};
 
-/// How many of a hundred packs are sold.
-const SOLD_PERCENT: u32 = 12;
 /// The longer side of a photo in pixels, and its quality as a JPEG.
 const SIDE: f32 = 1280.0;
 const QUALITY: u8 = 85;
@@ -33,14 +31,23 @@ pub struct Way {
 pub struct Aisle<'a> {
     /// The product of each facing.
     pub facings: Vec<&'a Product>,
+    /// True if two bays have the same products and the same gaps.
+    pub has_identical_twins: bool,
     canvas: Canvas,
     size: [f32; 2],
     rng: Rng,
 }
 
 impl<'a> Aisle<'a> {
-    /// The bay `twin`, 1 or 2, gets the products and prices of bay 0 in the same places. Only other packs are sold.
-    pub fn new(seed: u64, twin: Option<usize>, assortment: &'a Assortment, fonts: &Fonts) -> Aisle<'a> {
+    /// The bay `twin`, 1 or 2, gets the products and prices of bay 0 in the same places. Sold packs leave gaps at
+    /// random.
+    pub fn new(
+        seed: u64,
+        twin: Option<usize>,
+        sold_percent: u32,
+        assortment: &'a Assortment,
+        fonts: &Fonts,
+    ) -> Aisle<'a> {
         let mut rng = Rng::of_photo(seed, 0);
         let (walk, print) = (
             Walk::new(&mut rng, 3, (1600, 1200)),
@@ -60,22 +67,16 @@ impl<'a> Aisle<'a> {
             fixture.shelves[twin.unwrap_or(0) * SHELVES as usize + row].stands =
                 fixture.shelves[row].stands.clone();
         }
-        // Twins with the very same gaps are a known limit: see "Limits" in docs/shelves/COUNTING.md.
-        loop {
-            for stand in fixture.shelves.iter_mut().flat_map(|shelf| &mut shelf.stands) {
-                stand.places.fill_with(|| !rng.chance(SOLD_PERCENT));
-            }
-            let places = |bay: usize| {
-                let shelves = &fixture.shelves[bay * SHELVES as usize..][..SHELVES as usize];
-                shelves
-                    .iter()
-                    .flat_map(|shelf| &shelf.stands)
-                    .map(|stand| &stand.places)
-            };
-            if twin.is_none_or(|twin| places(twin).ne(places(0))) {
-                break;
-            }
+        for stand in fixture.shelves.iter_mut().flat_map(|shelf| &mut shelf.stands) {
+            stand.places.fill_with(|| !rng.chance(sold_percent));
         }
+        let places = |bay: usize| {
+            let shelves = &fixture.shelves[bay * SHELVES as usize..][..SHELVES as usize];
+            shelves
+                .iter()
+                .flat_map(|shelf| &shelf.stands)
+                .map(|stand| &stand.places)
+        };
         let stands = fixture.shelves.iter().flat_map(|shelf| &shelf.stands);
         let facings = stands
             .flat_map(|stand| (0..stand.facings()).map(|_| stand.product))
@@ -84,6 +85,7 @@ impl<'a> Aisle<'a> {
         let (canvas, _) = shelf::draw(&mut rng, fonts, &plan, width, height);
         Aisle {
             facings,
+            has_identical_twins: twin.is_some_and(|twin| places(twin).eq(places(0))),
             canvas,
             size: [width as f32, height as f32],
             rng,

@@ -211,6 +211,7 @@ fn a_later_photo_that_joins_the_neighbours_of_a_bad_one_replaces_it() {
     let overlap = |photos| Overlap {
         photos,
         merged: true,
+        ambiguous: false,
         duplicates: 1,
     };
     visited.overlaps = vec![overlap([2, 3])];

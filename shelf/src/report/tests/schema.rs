@@ -155,6 +155,7 @@ fn everything() -> Report {
     visited.overlaps = vec![Overlap {
         photos: [0, 1],
         merged: true,
+        ambiguous: true,
         duplicates: 3,
     }];
     visited.answer("retake:s3://photos/002.jpg", Verdict::Done);

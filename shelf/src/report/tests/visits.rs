@@ -30,6 +30,7 @@ fn send_later(visited: &mut Visited, photo: &str, joins: &[u32]) {
     visited.overlaps.extend(joins.iter().map(|old| Overlap {
         photos: [*old, new],
         merged: true,
+        ambiguous: false,
         duplicates: 1,
     }));
 }
