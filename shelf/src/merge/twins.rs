@@ -22,8 +22,8 @@ const STEP_MAX: u32 = 2;
 const PHOTOS_PER_JUMP: usize = 20;
 /// Each step of a walk moves the camera by at least this fraction of a photo.
 const MOVED: f64 = 0.2;
-/// It changes the size of packs by a factor in this range.
-const STEADY: std::ops::Range<f64> = 0.87..1.15;
+/// It changes the width and the height of what a photo shows by a factor in this range.
+const STEADY: std::ops::Range<f64> = 0.8..1.25;
 
 /// One way to put all photos together. Its lists are indexes of links.
 struct Layout {
@@ -101,8 +101,10 @@ impl Layout {
                 -direction * across
             };
             let photos = numbers[*first].abs_diff(numbers[*second]);
+            let zooms = [0, 1]
+                .map(|axis| found.map.scales()[axis] * views[*second].size[axis] / views[*first].size[axis]);
             let is_jump = photos > STEP_MAX
-                || !STEADY.contains(&found.map.scale())
+                || !zooms.iter().all(|zoom| STEADY.contains(zoom))
                 || ahead < -MOVED
                 || (ahead < MOVED && down.abs() < MOVED);
             (is_jump, photos)
