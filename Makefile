@@ -41,6 +41,7 @@ SHELF_PICTURES ?= ../shared/data/shelves/crisps/packshots
 DATA ?= ../shared/data
 FINDER_STEPS ?= 2000
 DESCRIBER_STEPS ?= 1100
+PRICES_STEPS ?= 11200
 TRAIN_PYTHON ?=
 
 # Cargo's flags for the programs as they ship, and for the quick build of the demo and the tests.
@@ -403,8 +404,8 @@ bench-gallery: setup ## The time of each stage of shelf, and its memory, with 20
 	done
 
 .PHONY: train
-train: setup ## Trains the two models of shelf with SEED=1, and puts them in place; half an hour on two cores; can be stopped and continued
-	@echo "train: the finder and the describer, one core each. About half an hour. After a stop, make train goes on."
+train: setup ## Trains the three models of shelf with SEED=1, and puts them in place; an hour on two cores; can be stopped and continued
+	@echo "train: the price reader, the finder and the describer, on two cores. About an hour. After a stop, make train goes on."
 	@$(ENV) set -e; python="$(TRAIN_PYTHON)"; [ -n "$$python" ] || python=$$(set -o pipefail; bash deploy/setup.sh train | tail -n 1); \
 	out="$${CARGO_TARGET_DIR:-target}/train-$(SEED)"; \
 	if [ ! -f "$$out/rendered/truth.json" ]; then \
@@ -412,7 +413,7 @@ train: setup ## Trains the two models of shelf with SEED=1, and puts them in pla
 		$(REBOUND) photos render --visit --out "$$out/rendered" --count 26 --seed 900000 --quiet; \
 	fi; \
 	export DATA="$(DATA)" RENDERED="$$out/rendered" MALLOC_MMAP_THRESHOLD_=4000000000 MALLOC_TRIM_THRESHOLD_=4000000000; \
-	printf '%s\n' "finder --steps $(FINDER_STEPS)$(if $(FINDER_START), --start $(FINDER_START))" "describer --steps $(DESCRIBER_STEPS)" \
+	printf '%s\n' "prices --steps $(PRICES_STEPS)" "finder --steps $(FINDER_STEPS)$(if $(FINDER_START), --start $(FINDER_START))" "describer --steps $(DESCRIBER_STEPS)" \
 		| xargs -P 2 -L 1 "$$python" agent/train/train.py --seed $(SEED) --out "$$out"; \
 	"$$python" agent/train/install.py "$$out"
 

@@ -292,7 +292,8 @@ setup_python() {
 # PyTorch takes gigabytes and only training needs it, so it gets an environment of its own. Prints the path of its Python.
 setup_train() {
   local package missing=() venv="$CACHE/train"
-  for package in dejavu-core league-spartan lobster comfortaa cabin kaushanscript dancingscript leckerli-one liberation2 noto-color-emoji; do
+  for package in dejavu-core league-spartan lobster comfortaa cabin kaushanscript dancingscript leckerli-one liberation2 noto-color-emoji \
+    comic-neue yanone-kaffeesatz dosis bebas-neue dseg roboto-unhinted open-sans lato cantarell; do
     dpkg -s "fonts-$package" >/dev/null 2>&1 || missing+=("fonts-$package")
   done
   install_packages "${missing[@]}" >&2

@@ -9,7 +9,8 @@ RECOGNISER = Path(__file__).resolve().parent.parent / "recognisers/shelf"
 
 
 def install(folder: Path) -> None:
-    """Takes `finder.onnx` and `describer.onnx` from the folder."""
+    """Takes `finder.onnx`, `describer.onnx` and `prices.onnx` from the folder. The last is built into the agent."""
+    (RECOGNISER / "../../assets/prices.onnx").write_bytes((folder / "prices.onnx").read_bytes())
     manifest = RECOGNISER / "manifest.toml"
     text = manifest.read_text()
     for name, model in [(name, (folder / name).read_bytes()) for name in ("finder.onnx", "describer.onnx")]:

@@ -15,10 +15,11 @@ from torch import nn
 
 from describer import SIDE, Describer
 from finder import Finder
+from price_reader import TAG, PriceReader
 from restore import restore
 
 # The learning rates of new and of pretrained layers, at their peak.
-RATES = {"finder": (2e-3, 3e-4), "describer": (1.5e-3, 1.2e-4)}
+RATES = {"finder": (2e-3, 3e-4), "describer": (1.5e-3, 1.2e-4), "prices": (2.5e-3, 0)}
 WARM_UP_STEPS = 60
 # The rate falls to nothing over this last share of the steps. Until then a run can be made longer at no loss.
 COOLING = 0.3
@@ -26,12 +27,14 @@ SAVE_EVERY_STEPS = 100
 
 
 def export(model: nn.Module, path: Path) -> None:
-    """Writes the model for ONNX Runtime, for pictures of any size (finder) or any number (describer)."""
+    """Writes the model for ONNX Runtime, for pictures of any size (finder) or any number (the others)."""
+    example = (torch.zeros(1, 3, SIDE, SIDE),)
     if isinstance(model, Finder):
         outputs, axes = ["cells"], {"pixels": {2: "height", 3: "width"}}
+    elif isinstance(model, PriceReader):
+        outputs, axes, example = ["digits"], {"pixels": {0: "pictures"}}, (torch.zeros(1, 1, *TAG),)
     else:
         outputs, axes = ["summary", "patches", "weights"], {"pixels": {0: "pictures"}}
-    example = (torch.zeros(1, 3, SIDE, SIDE),)
     torch.onnx.export(
         model.eval(), example, path, input_names=["pixels"], output_names=outputs, dynamic_axes=axes, dynamo=False
     )
@@ -48,11 +51,11 @@ def export(model: nn.Module, path: Path) -> None:
 def train(name: str, steps: int, seed: int, folder: Path, start: Path | None) -> None:
     """Trains up to this many steps. The data of a step depends only on its number and the seed."""
     torch.manual_seed(seed)
-    model = Finder() if name == "finder" else Describer()
+    model = Finder() if name == "finder" else Describer() if name == "describer" else PriceReader()
     model.to(memory_format=torch.channels_last)
     if start and isinstance(model, Finder):
         restore(model, start, seed)
-    pretrained = [each for each in model.backbone.parameters() if each.requires_grad]
+    pretrained = [each for key, each in model.named_parameters() if key.startswith("backbone.") and each.requires_grad]
     new = [each for key, each in model.named_parameters() if not key.startswith("backbone.")]
     optimiser = torch.optim.AdamW([{"params": new}, {"params": pretrained}], weight_decay=0, fused=True)
     # A running mean of the weights does better on photos than the last weights do.
@@ -96,7 +99,7 @@ def train(name: str, steps: int, seed: int, folder: Path, start: Path | None) ->
 def main() -> None:
     """Reads the command line."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("model", choices=["finder", "describer"])
+    parser.add_argument("model", choices=list(RATES))
     parser.add_argument("--steps", type=int, required=True)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--out", type=Path, required=True, help="the folder for the saved state and the model")
