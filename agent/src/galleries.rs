@@ -3,7 +3,7 @@
 //!
 //! This is part of fetching a photo. So a photo that waits for its gallery has no slot, and its time limit does not
 //! run. The agent asks once for each run: a run is assigned after its photos were submitted, so the answer has all
-//! pictures that came before them.
+//! pictures that came before them. Only a visit's photos may get a gallery that lacks the latest lessons.
 
 pub mod build;
 mod cache;

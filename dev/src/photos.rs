@@ -6,5 +6,6 @@ pub mod compare;
 mod gallery;
 mod recognise;
 mod score_shelves;
+mod score_teaching;
 
 pub use rebound_photos::*;

@@ -10517,7 +10517,7 @@ pub struct AddPhotosRequest {
     /// The file name or the URI of an earlier photo that these photos replace; empty: none.
     #[prost(string, tag = "7")]
     pub replaces: ::prost::alloc::string::String,
-    /// What the photos show: main, display or cooler; empty: the report decides. Needs cluster version 13.
+    /// What the photos show: main, display, cooler or close-up; empty: the report decides. Needs cluster version 13.
     #[prost(string, tag = "8")]
     pub scene: ::prost::alloc::string::String,
 }
@@ -11118,7 +11118,7 @@ pub struct PackGroupsRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PackGroupsReply {
-    /// The largest first.
+    /// Those whose answers teach most come first.
     #[prost(message, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<PackGroup>,
     /// How many groups there are, and how many packs they have.
@@ -11129,6 +11129,31 @@ pub struct PackGroupsReply {
     /// How many packs are in no group, because their photos were not uploaded or are deleted.
     #[prost(uint32, tag = "4")]
     pub without_photo: u32,
+    /// How many groups to answer before the products.
+    #[prost(uint32, tag = "5")]
+    pub first_groups: u32,
+    /// For each product, the packs that it may be. Each has that product as its only candidate, and up to 12 samples.
+    #[prost(message, repeated, tag = "6")]
+    pub products: ::prost::alloc::vec::Vec<PackGroup>,
+    #[prost(message, optional, tag = "7")]
+    pub progress: ::core::option::Option<TeachingProgress>,
+}
+/// How far teaching has come.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TeachingProgress {
+    /// The packs of recent visits, and those whose name is sure or answered.
+    #[prost(uint32, tag = "1")]
+    pub packs: u32,
+    #[prost(uint32, tag = "2")]
+    pub settled_packs: u32,
+    /// The products of the catalogue, and those with a learnt picture.
+    #[prost(uint32, tag = "3")]
+    pub products: u32,
+    #[prost(uint32, tag = "4")]
+    pub taught_products: u32,
+    /// True while visits are read without the latest answers.
+    #[prost(bool, tag = "5")]
+    pub is_learning: bool,
 }
 /// Packs that look alike.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11149,14 +11174,20 @@ pub struct PackGroup {
 pub struct NamePacksRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// 1 to 5 facings, each in the newest stored report of its visit.
+    /// 1 to 12 facings, each in the newest stored report of its visit.
     #[prost(message, repeated, tag = "2")]
     pub places: ::prost::alloc::vec::Vec<PackPlace>,
-    /// Exactly one of these two must be set.
+    /// Exactly one of these three must be set.
     #[prost(string, tag = "3")]
     pub sku: ::prost::alloc::string::String,
     #[prost(bool, tag = "4")]
     pub not_in_catalogue: bool,
+    /// not-a-pack, skip, or none to take a mark back. A mark teaches no picture.
+    #[prost(string, tag = "5")]
+    pub mark: ::prost::alloc::string::String,
+    /// Up to 12 packs that the answer is not true of. They stay in the list. With these, `places` may be empty.
+    #[prost(message, repeated, tag = "6")]
+    pub others: ::prost::alloc::vec::Vec<PackPlace>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamePacksReply {
@@ -12022,7 +12053,7 @@ pub mod shelf_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "NamePack"));
             self.inner.unary(req, path, codec).await
         }
-        /// Groups the unknown and doubtful packs of recent visits by their look. Packs that look like a named one are left out.
+        /// Groups the unknown and doubtful packs of recent visits by their look. Packs with a sure name are left out.
         pub async fn pack_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::PackGroupsRequest>,
@@ -12325,7 +12356,7 @@ pub mod shelf_server {
             &self,
             request: tonic::Request<super::NamePackRequest>,
         ) -> std::result::Result<tonic::Response<super::NamePackReply>, tonic::Status>;
-        /// Groups the unknown and doubtful packs of recent visits by their look. Packs that look like a named one are left out.
+        /// Groups the unknown and doubtful packs of recent visits by their look. Packs with a sure name are left out.
         async fn pack_groups(
             &self,
             request: tonic::Request<super::PackGroupsRequest>,
@@ -16292,6 +16323,9 @@ pub struct NextDrawsRequest {
     /// Draws from the period's newest visits first.
     #[prost(bool, tag = "4")]
     pub draw: bool,
+    /// Only the draws of this category; empty: all.
+    #[prost(string, tag = "5")]
+    pub category: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NextDrawsReply {

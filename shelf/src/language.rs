@@ -62,6 +62,8 @@ pub struct Texts {
     pub retake: fn(usize, &str) -> String,
     /// Asks for a product by its name. The flag says that its family was seen.
     pub question: fn(&str, bool) -> String,
+    pub gap: &'static str,
+    pub cents_unread: &'static str,
     pub request: fn(&Subject) -> String,
     pub warning: fn(&Problem) -> String,
     pub fault: fn(Fault) -> &'static str,
@@ -73,6 +75,8 @@ pub struct Texts {
     pub why_no_displays: fn(WhyNoDisplays) -> &'static str,
 
     // Headings.
+    pub gaps: &'static str,
+    pub more_questions: &'static str,
     pub title: &'static str,
     pub actions: &'static str,
     pub questions: &'static str,
@@ -148,6 +152,15 @@ pub struct Texts {
 }
 
 impl Texts {
+    /// A price as far as it was read, such as `36 (cents unread)`.
+    pub fn reading(&self, price: Price, cents_unread: bool) -> String {
+        if cents_unread {
+            format!("{} ({})", price.0 / 100, self.cents_unread)
+        } else {
+            self.price(price)
+        }
+    }
+
     /// The most exact reason why a product was not checked.
     pub fn reason(&self, product: &NotChecked) -> &'static str {
         product
@@ -263,6 +276,7 @@ mod tests {
                 position: 4,
             },
             Task::CorrectPrice {
+                cents_unread: false,
                 seen: Price(199),
                 agreed: Price(1249),
             },

@@ -28,4 +28,5 @@ pub mod read;
 pub mod report;
 pub mod seen;
 pub mod shelf;
+pub mod teaching;
 pub mod visit;

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 use belief::Belief;
 use context::{Context, Plan};
-use lookalikes::Lookalikes;
+pub use lookalikes::Lookalikes;
 use strangers::Strangers;
 use weights::*;
 use words::Words;
@@ -204,17 +204,27 @@ impl<'a> Naming<'a> {
             let context = Context::new(&shelf.facings, looks, &seen);
             for (pack, belief) in beliefs.iter_mut().enumerate() {
                 if let Some(tag) = shelf.facings[pack].tag.map(|tag| tag as usize) {
-                    let agrees = |product: &Product| rules.agrees(&product.sku, shelf.tags[tag].price?);
+                    let agrees = |product: &Product| rules.agrees(&product.sku, shelf.tags[tag].reading()?);
                     self.weigh_tag(photo, belief, tag, agrees);
                 }
                 // A pack of another size is still of the same brand, so the brand is judged without the size.
                 let (evidence, mut any_size) = (context.evidence(pack, self.index, plan), belief.clone());
                 any_size.weigh(&evidence);
                 for_brands.push(any_size);
-                size::weigh(belief, pack, &shelf.facings, &seen);
+                size::weigh(belief, pack, &shelf.facings, &seen, self.index);
                 belief.weigh(evidence);
             }
             find_tags(shelf, &beliefs, &for_brands);
+            for tag in shelf.gaps.iter().filter_map(|gap| gap.tag) {
+                let listed = rules
+                    .must_stock
+                    .keys()
+                    .filter_map(|sku| self.index.catalogue().product(sku));
+                let words = photo.tags.get(tag as usize);
+                shelf.tags[tag as usize].sku = words
+                    .and_then(|words| words.likeliest(listed))
+                    .map(|product| product.sku.clone());
+            }
             tags::forget_misread(shelf, &photo.clues.tags, rules);
             if is_wary {
                 write(shelf, &beliefs, verdict::NAMED, &|product| {

@@ -78,7 +78,7 @@ impl Page<'_> {
                 body data-visit=(self.report.visit) {
                     (self.header())
                     main {
-                        div { (self.retakes()) (self.requests()) (self.actions()) (self.questions()) }
+                        div { (self.retakes()) (self.requests()) (self.actions()) (self.gaps()) (self.questions()) }
                         div.checks {
                             (self.figures())
                             (self.shares())

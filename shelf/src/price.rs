@@ -50,6 +50,57 @@ impl<'de> Deserialize<'de> for Price {
     }
 }
 
+/// What was read of a price: all of it, or only its whole part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reading {
+    /// The lowest price that it may be.
+    pub price: Price,
+    pub cents_unread: bool,
+}
+
+impl Reading {
+    /// A price of which only the whole part is known.
+    pub fn of_whole(whole: u32) -> Reading {
+        Reading {
+            price: Price(whole.saturating_mul(100)),
+            cents_unread: true,
+        }
+    }
+
+    /// The least distance that it can have from a price.
+    pub fn distance(self, other: Price) -> Price {
+        let highest = self
+            .price
+            .0
+            .saturating_add(if self.cents_unread { 99 } else { 0 });
+        Price(other.0.abs_diff(other.0.clamp(self.price.0, highest)))
+    }
+
+    /// The middle of what it may be, in whole currency units.
+    pub(crate) fn number(self) -> f64 {
+        self.price.number() + if self.cents_unread { 0.5 } else { 0.0 }
+    }
+}
+
+impl From<Price> for Reading {
+    fn from(price: Price) -> Reading {
+        Reading {
+            price,
+            cents_unread: false,
+        }
+    }
+}
+
+impl fmt::Display for Reading {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.cents_unread {
+            write!(f, "{}.??", self.price.0 / 100)
+        } else {
+            self.price.fmt(f)
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,6 +17,7 @@ mod holes;
 mod index;
 mod label;
 mod notation;
+mod outliers;
 mod pack;
 mod packs;
 mod print;
@@ -45,8 +46,9 @@ use crate::catalogue::{DisplayRule, Store};
 use crate::merge::merge;
 use crate::naming::{Clues, Naming, Purpose};
 use crate::report::Overlap;
+use crate::report::rules::Rules;
 use crate::seen::Recognised;
-use crate::shelf::{Display, Fault, Gap, Shelf};
+use crate::shelf::{Display, Gap, Shelf};
 use crate::visit::{Outcome, Photo, SceneKind, Visit};
 
 /// A pack is printed on a poster that covers this fraction of it.
@@ -68,11 +70,8 @@ pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<She
     let (mut shelves, overlaps) = shelves(&seen.collect::<Vec<_>>(), &kinds, index, store, visit);
     strays::remove(&mut shelves, photos, visit);
     for (shelf, kind) in shelves.iter_mut().zip(kinds) {
-        if let (Some(shelf), SceneKind::Display) = (shelf, kind) {
-            // A poster has no packs, and those in a basket stand in no rows.
-            shelf
-                .faults
-                .retain(|fault| !matches!(fault, Fault::NoShelf | Fault::Cropped));
+        if let Some(shelf) = shelf {
+            shelf.faults.retain(|fault| kind.minds(*fault));
         }
     }
     (shelves, overlaps)
@@ -121,6 +120,21 @@ fn shelves(
     }
     let overlaps = merge_each_scene(&mut shelves, kinds);
     naming.name(&mut shelves, Purpose::Report);
+    let named = shelves
+        .iter()
+        .flatten()
+        .flat_map(|shelf| &shelf.facings)
+        .flat_map(|facing| &facing.sku);
+    let products = named.filter_map(|sku| index.catalogue().product(sku));
+    let rules = Rules::new(
+        index.catalogue(),
+        store,
+        visit.day,
+        products.map(|product| product.sku.as_str()),
+    );
+    for shelf in shelves.iter_mut().flatten() {
+        outliers::doubt(shelf, &rules, &visit.usual_prices);
+    }
     (shelves, overlaps)
 }
 

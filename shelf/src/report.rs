@@ -23,6 +23,8 @@ mod amend;
 mod assortment;
 mod bays;
 mod bounds;
+mod calibration;
+mod close_ups;
 mod compliance;
 mod corrections;
 mod coverage;
@@ -30,6 +32,7 @@ mod displays;
 mod extent;
 mod figures;
 mod findings;
+mod gaps;
 mod layout;
 mod likeness;
 mod moves;
@@ -40,6 +43,7 @@ mod photos;
 mod planogram;
 mod prices;
 mod products;
+mod proposals;
 mod questions;
 mod recognition;
 mod requests;
@@ -60,9 +64,11 @@ mod warnings;
 pub use assortment::{Listing, Presence};
 pub use bounds::{Bound, Bounds};
 pub use displays::{DisplayCheck, WhyNoDisplays};
+pub use gaps::{GapTask, Proposal};
 pub use packs::{ListedPack, PackName};
 pub use panorama::Panorama;
 pub use products::ProductCard;
+pub use proposals::Reason;
 pub use questions::{BadAnswer, Question, Region};
 pub use requests::{PhotoRequest, Subject};
 pub use sections::{Section, Sections};
@@ -122,6 +128,9 @@ pub struct Report {
     pub photos: Photos,
     /// What the rep should do, the most important first.
     pub actions: Vec<Action>,
+    /// The empty places that no action fills. Each is a task too.
+    #[serde(default)]
+    pub gaps: Vec<GapTask>,
     /// Must-stock products of which the photos leave open whether they are here. Answered questions come last.
     #[serde(default)]
     pub questions: Vec<Question>,
@@ -243,7 +252,13 @@ pub enum Task {
         position: u32,
     },
     /// The price tag shows another price than agreed.
-    CorrectPrice { seen: Price, agreed: Price },
+    CorrectPrice {
+        seen: Price,
+        /// True if `seen` is only the price's whole part.
+        #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+        cents_unread: bool,
+        agreed: Price,
+    },
 }
 
 /// A photo to take again.
@@ -346,6 +361,9 @@ pub struct PriceCheck {
     /// The product's name; empty: the catalogue has none.
     pub name: String,
     pub seen: Price,
+    /// True if `seen` is only the price's whole part.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub cents_unread: bool,
     /// `None`: no price was agreed.
     pub agreed: Option<Price>,
     /// Whether `seen` is the agreed price, within its tolerance; `None`: no price was agreed, or this is an offer.
@@ -456,7 +474,7 @@ pub struct Basis<'a> {
 }
 
 impl Report {
-    /// Makes the report of a visit. The order of photos makes no difference, and repeated photos change only
+    /// Makes the report of a visit. The order of photos only tells twin bays apart, and repeated photos change only
     /// [`Photos::repeated`].
     pub fn of(visit: &Visit, basis: Basis<'_>) -> Report {
         Report::make(visit, basis, None)
@@ -469,6 +487,11 @@ impl Report {
     }
 
     fn make(visit: &Visit, basis: Basis<'_>, packs: Option<&mut Vec<ListedPack>>) -> Report {
+        let taught = (!visit.crops.is_empty()).then(|| basis.index.taught(visit));
+        let basis = Basis {
+            index: taught.as_ref().unwrap_or(basis.index),
+            ..basis
+        };
         let mut photos = photos::distinct(&visit.photos);
         retakes::drop_named(&mut photos, visit);
         let (mut shelves, mut overlaps) = read::visit(visit, &photos, basis.index);

@@ -67,6 +67,10 @@ pub struct Object {
     /// True for a price tag that is yellow, orange or red.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub signal_colour: bool,
+    /// For a price tag, its price: `36.90`, `36.??` if the cents are unread, `36` if it has none, or `?` if it is unread.
+    /// `None`: only the words on the tag tell.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub tag_price: Option<String>,
     /// For a display, the name of the promotional material whose picture it matches.
     #[serde(rename = "pos_material", skip_serializing_if = "Option::is_none", default)]
     pub material: Option<String>,

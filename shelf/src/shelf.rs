@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::geometry::Area;
 use crate::look::Look;
-use crate::price::Price;
+use crate::price::{Price, Reading};
 
 /// What is on one photo.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -183,10 +183,19 @@ pub struct ItemRef {
 }
 
 /// A price tag.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag {
     /// `None`: no price for one pack could be read from the tag.
     pub price: Option<Price>,
+    /// The price's whole part, if its cents are unread. `price` is then `None`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub whole: Option<u32>,
+    /// What was read, if that is too far from other prices to be believed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub doubted: Option<Price>,
+    /// The product that the tag's words or code name. Not written to JSON.
+    #[serde(skip)]
+    pub sku: Option<String>,
     #[serde(rename = "box")]
     pub area: Area,
     /// The row whose products the tag is for.
@@ -194,6 +203,27 @@ pub struct Tag {
     /// Another photo shows the same tag.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub duplicate_of: Option<ItemRef>,
+}
+
+impl Tag {
+    pub(crate) fn new(reading: Option<Reading>, area: Area, row: u32) -> Tag {
+        Tag {
+            price: reading.filter(|read| !read.cents_unread).map(|read| read.price),
+            whole: reading
+                .filter(|read| read.cents_unread)
+                .map(|read| read.price.0 / 100),
+            area,
+            row,
+            ..Tag::default()
+        }
+    }
+
+    /// As much of its price as was read.
+    pub fn reading(&self) -> Option<Reading> {
+        self.price
+            .map(Reading::from)
+            .or(self.whole.map(Reading::of_whole))
+    }
 }
 
 /// A place on a shelf where a product is missing.

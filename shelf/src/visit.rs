@@ -1,6 +1,7 @@
 //! The photos of one visit to a store: what a report is made of.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -8,8 +9,11 @@ use serde::{Deserialize, Serialize};
 use crate::catalogue::Product;
 use crate::correction::Correction;
 use crate::geometry::Area;
+use crate::price::Price;
 use crate::report::Section;
 use crate::seen::Recognised;
+use crate::shelf::Fault;
+use crate::teaching::TaughtCrop;
 
 /// One visit of a rep to a store, with all photos that were submitted for it so far.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -47,6 +51,14 @@ pub struct Visit {
     pub lessons: Vec<Correction>,
     /// The SKUs of the products that have a learnt picture.
     pub taught: BTreeSet<String>,
+    /// Their crops, from which the report learns families and sizes.
+    pub crops: Vec<TaughtCrop>,
+    /// The confidence of each name that a reviewer has checked, and whether it was right.
+    pub reviewed: Vec<(u8, bool)>,
+    /// The median price of each product in all stores, one for each currency.
+    pub usual_prices: Arc<BTreeMap<String, Vec<Price>>>,
+    /// The [`Report::rows`](crate::report::Report::rows) of the store's last visit.
+    pub last_rows: Vec<Vec<String>>,
     /// The [`Report::range`](crate::report::Report::range) of the store's last visit; empty if there was none.
     pub last: BTreeMap<String, bool>,
     /// The scene that the rep has named for each job's photos.
@@ -64,12 +76,12 @@ pub enum SceneKind {
     Main,
     Display,
     Cooler,
-    /// Photos without a scene that show too little to be the main shelf. Only a report says this.
+    /// A close-up, or photos without a scene that show too little to be the main shelf.
     Other,
 }
 
 impl SceneKind {
-    /// The scenes that a rep can name.
+    /// The scenes whose photos may overlap.
     pub const NAMED: [SceneKind; 3] = [SceneKind::Main, SceneKind::Display, SceneKind::Cooler];
 
     /// The name that JSON has.
@@ -77,9 +89,23 @@ impl SceneKind {
         ["main", "display", "cooler", "other"][self as usize]
     }
 
-    /// The one of [`SceneKind::NAMED`] with this name.
+    /// What a rep can say that a photo shows.
+    pub const LABELS: [&str; 4] = ["main", "display", "cooler", "close-up"];
+
+    /// The scene of one of the [`SceneKind::LABELS`].
     pub fn named(name: &str) -> Option<SceneKind> {
-        SceneKind::NAMED.into_iter().find(|scene| scene.name() == name)
+        let mut all = SceneKind::NAMED.into_iter().chain([SceneKind::Other]);
+        all.find(|scene| SceneKind::LABELS[*scene as usize] == name)
+    }
+
+    /// True if its packs stand in rows, and count in the share of shelf.
+    pub fn is_shelf(self) -> bool {
+        matches!(self, SceneKind::Main | SceneKind::Cooler)
+    }
+
+    /// True if a photo with this fault must be taken again. A poster has no packs, and a close-up no whole rows.
+    pub fn minds(self, fault: Fault) -> bool {
+        self.is_shelf() || !matches!(fault, Fault::NoShelf | Fault::Cropped)
     }
 }
 

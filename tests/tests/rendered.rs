@@ -45,6 +45,42 @@ fn shelf_finds_the_problems_of_a_rendered_visit() {
 }
 
 #[test]
+fn a_played_person_s_answers_name_more_packs_on_other_photos() {
+    let shipped = recogniser::shipped();
+    if !recogniser::runtime_is_here() || !Need::MODELS.met(shipped.join("shelf/rec.onnx").exists()) {
+        return;
+    }
+    let cluster = Cluster::start();
+    run(&cluster, "photos render --visit --out s --count 1 --seed 1");
+    // Without pictures and real names, only teaching can name a pack.
+    let products = fs::read_to_string(cluster.dir().join("s/products.csv")).unwrap();
+    let skus = products.lines().skip(1).filter_map(|line| line.split(',').next());
+    let rows = Vec::from_iter(skus.map(|sku| format!("{sku},Item {sku},Maker")));
+    fs::write(
+        cluster.dir().join("bare.csv"),
+        format!("sku,name,brand\n{}", rows.join("\n")),
+    )
+    .unwrap();
+    std::os::unix::fs::symlink(shipped, cluster.dir().join("r")).unwrap();
+
+    let steps = run(
+        &cluster,
+        "photos score-shelves s --recognisers r --recogniser shelf --catalogue bare.csv --answers 20",
+    );
+    assert_eq!(
+        (&steps[0]["answers"], &steps[1]["score"]["photos"]),
+        (&json!(0), &json!(1))
+    );
+    let [before, after] = [0, 1].map(|step| {
+        steps[step]["score"]["levels"]["product"]["right"]
+            .as_u64()
+            .unwrap()
+    });
+    assert!(before == 0 && after >= 10, "{steps}");
+    cluster.close();
+}
+
+#[test]
 fn a_recogniser_is_run_and_scored_and_so_are_its_saved_results() {
     let cluster = Cluster::start();
     run(

@@ -217,11 +217,16 @@ def test_a_taught_pack_is_a_small_layer_on_the_gallery(
         contents = (file.read_bytes() for file in (shelf_cluster.leader().data / "files" / environment).iterdir())
         return {content[:8]: len(content) for content in contents if content.startswith(b"RBGALL")}
 
+    def learn() -> None:
+        until("the leader has it learnt", lambda: not ok(client.get("/v1/pack-groups"))["progress"]["is_learning"], 120)
+
     assert visit("a1") == {None}
     places = [group["samples"][0]["place"] for group in ok(client.get("/v1/pack-groups"))["groups"]]
     ok(client.post("/v1/pack-groups/answers", json={"places": places[-3:], "not_in_catalogue": True}))
-    assert visit("a2") == {None}
+    learn()
     ok(client.post("/v1/pack-groups/answers", json={"places": places[:1], "sku": "1001"}))
+    assert visit("a2") == {None}, "a visit does not wait for the lesson"
+    learn()
     assert visit("a3") == {None, "1001"}
     assert galleries()[b"RBGALL02"] < galleries()[b"RBGALL01"] / 2
 

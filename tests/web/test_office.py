@@ -263,6 +263,7 @@ def test_a_pack_without_a_look_is_named_and_the_name_taken_back(office: Cluster,
     page, api = desktop, office.client()
     pack = until("the report", lambda: api.get("/v1/unknown-packs").json()["packs"], seconds=10)[0]
     sign_in(page, office, "default", "view=packs", "operator")
+    page.get_by_role("button", name="By group").click()
     expect(page.locator(".samples svg image")).to_have_count(1)
     step(page, "packs")
     page.get_by_role("button", name="Search the catalogue").click()
@@ -318,11 +319,12 @@ def test_one_answer_teaches_a_group_of_packs(office: Cluster, desktop: Page, ste
     cards.first.get_by_label("Learn pack 5").uncheck()
     step(page, "groups")
     cards.first.get_by_role("button", name="Jam").click()
-    expect(page.get_by_text("7 packs in 2 groups")).to_be_visible()
+    expect(page.get_by_text("12 packs in 3 groups")).to_be_visible()
+    expect(page.locator(".reached")).to_contain_text("12 of 24 packs")
     assert learnt() == sorted(("jam0", place["visit"]) for place in groups[0][:4])
 
-    cards.first.get_by_role("button", name="Not in our catalogue").click()
-    expect(page.get_by_text("2 packs in 1 group")).to_be_visible()
+    cards.filter(has_text=sizes[1]).get_by_role("button", name="Not in our catalogue").click()
+    expect(page.get_by_text("7 packs in 2 groups")).to_be_visible()
     assert office.run(*catalogue, "pictures", "list", "--not-in-catalogue").count("visit v") == 5
     page.get_by_role("button", name="Undo").last.click()
     page.get_by_role("button", name="Take it back").click()
@@ -337,7 +339,7 @@ def test_one_answer_teaches_a_group_of_packs(office: Cluster, desktop: Page, ste
     page.reload()
     expect(cards.locator("h2")).to_have_text(["15 packs in 5 visits"])
     expect(page.get_by_text("Not shown: 4 packs")).to_be_visible()
-    for places, sku, is_stranger in [(0, "jam0", False), (6, "", True), (1, "", False), (1, "jam0", True)]:
+    for places, sku, is_stranger in [(0, "jam0", False), (13, "", True), (1, "", False), (1, "jam0", True)]:
         bad = {"places": groups[1][:1] * places, "sku": sku, "not_in_catalogue": is_stranger}
         assert api.post("/v1/pack-groups/answers", json=bad).status_code == 400
 

@@ -74,7 +74,7 @@ def test_corrected_figures_equal_the_sql_of_the_manual_and_change_no_report(team
     visit(team, "b", ["104", "105", "106"])
     review(api, 6)
     names = {"share", "availability_at_least", "out_of_stock_at_most", "accuracy", "brand_accuracy", "brand_recall"}
-    assert compare_with_sql(team, api, tmp_path) >= names
+    assert compare_with_sql(team, api, tmp_path) >= names | {"names_right", "packs_named"}
     assert api.get("/v1/visits/a1/report").json() == report
     assert "a picture" in team.run("insight", "accuracy")
     share = json.loads(team.run("insight", "share", "--period", "month", "-o", "json"))["rows"][0]["figures"]["share"]

@@ -88,13 +88,9 @@ pub enum Action {
     RecogniseWith(GalleryFile),
     /// The file is a picture of a product, or has its name. The result is its descriptor, as a string of hex digits.
     Describe(PictureKind),
-    /// Write a part of the photo to a JPEG file. The result is `null`.
-    Cut {
-        /// Left, top, right and bottom of the part, in pixels.
-        edges: [u32; 4],
-        /// The file to write.
-        to: PathBuf,
-    },
+    /// Writes parts of the upright photo as JPEGs. Each has its left, top, right and bottom in pixels, and its file. The
+    /// answer lists for each why it has failed, or null.
+    Cut(Vec<([u32; 4], PathBuf)>),
 }
 
 impl Action {

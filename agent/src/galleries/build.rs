@@ -28,8 +28,10 @@ use crate::runner::{Runner, Version};
 const PICTURES_AHEAD: usize = 8;
 /// How many photos are fetched and cut at once.
 pub const CUTS_AT_ONCE: usize = 4;
-/// After this time, no further crop of an order is begun, because photos wait. The next order has the others.
+/// After this time, no further photo of an order is begun, because a job waits. The next order has the others.
 const CUTS_FOR: Duration = Duration::from_secs(20);
+/// Maximum number of crops in one request to a recogniser process.
+const CROPS_AT_ONCE: usize = 40;
 /// If the recogniser fails on most of a gallery's pictures, and on at least this many, the worker is at fault.
 const SICK_FROM: usize = 10;
 /// Photos wait until a gallery has this many names, or all. Among few names, a wrong one would often fit best.
@@ -97,65 +99,77 @@ pub(super) struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    /// Cuts the crops, and uploads them.
-    pub async fn cut(&self, order: v1::CutCrops) -> Result<v1::CropsCut, Status> {
+    /// Cuts the crops, and uploads them. Those of one photo share its download and its decoding.
+    pub async fn cut(&self, mut order: v1::CutCrops) -> Result<v1::CropsCut, Status> {
         let turn = Semaphore::new(1);
         let (turn, until) = (&turn, Instant::now() + CUTS_FOR);
-        let cut = |crop| async move {
-            if Instant::now() >= until {
-                return Ok(None);
-            }
-            self.cut_one(crop, turn).await.map(Some)
-        };
-        let cuts: Vec<_> = order.crops.into_iter().map(cut).collect();
-        let crops = iter(cuts)
-            .buffered(CUTS_AT_ONCE)
-            .try_collect::<Vec<_>>()
-            .boxed()
-            .await?;
-        let crops = crops.into_iter().flatten().collect();
+        order.crops.sort_by(|a, b| a.photo.cmp(&b.photo));
+        let photos = order
+            .crops
+            .chunk_by(|a, b| a.photo == b.photo)
+            .flat_map(|crops| crops.chunks(CROPS_AT_ONCE));
+        let cuts = Vec::from_iter(photos.map(|crops| self.cut_photo(crops, turn, until)));
+        let crops = iter(cuts).buffered(CUTS_AT_ONCE).try_concat().boxed().await?;
         Ok(v1::CropsCut { crops })
     }
 
-    async fn cut_one(&self, order: v1::CropOrder, turn: &Semaphore) -> Result<v1::CropCut, Status> {
-        let (path, Shared { fetcher, runner, .. }) = (self.shared.cache.new_file()?, self.shared);
+    async fn cut_photo(
+        &self,
+        orders: &[v1::CropOrder],
+        turn: &Semaphore,
+        until: Instant,
+    ) -> Result<Vec<v1::CropCut>, Status> {
+        if Instant::now() >= until {
+            return Ok(Vec::new());
+        }
+        let (
+            uri,
+            Shared {
+                fetcher,
+                runner,
+                cache,
+                ..
+            },
+        ) = (&orders[0].photo, self.shared);
+        let paths = orders
+            .iter()
+            .map(|_| cache.new_file())
+            .collect::<Result<Vec<_>, _>>()?;
+        let places = orders
+            .iter()
+            .zip(&paths)
+            .map(|(order, path)| (order.edges[..].try_into().unwrap_or_default(), path.to_path_buf()));
+        let action = Action::Cut(places.collect());
         let cut = async {
-            let edges = order.edges[..].try_into();
-            let edges =
-                edges.map_err(|_| Failure::new(Cause::Input, "the place does not have four edges"))?;
-            let fetch = || {
-                fetcher.fetch(
-                    &order.photo,
-                    fetcher.request_space(&order.photo),
-                    self.remote,
-                    async {},
-                )
-            };
+            let fetch = || fetcher.fetch(uri, fetcher.request_space(uri), self.remote, async {});
             let photo = match fetch().await {
                 Err(failure) if failure.cause == Cause::Fetch => fetch().await,
                 photo => photo,
             }?;
-            let (_turn, to) = (turn.acquire().await, path.to_path_buf());
-            runner
-                .run_on(self.version, 0, photo, Action::Cut { edges, to })
-                .await
+            let _turn = turn.acquire().await;
+            let answer = runner.run_on(self.version, 0, photo, action).await?;
+            serde_json::from_slice(&answer).map_err(|why| Failure::new(Cause::Recogniser, why.to_string()))
         };
-        let (mut digest, mut why) = (String::new(), String::new());
-        match cut.await {
-            Ok(_) => {
-                digest = hex::encode(Sha256::digest(tokio::fs::read(&path).await.map_err(disk)?));
-                self.remote.put(&digest, &path).await?;
-            }
+        let problems: Vec<Option<String>> = match cut.await {
             Err(failure) if failure.cause == Cause::Released => {
                 return Err(Status::internal(failure.message));
             }
-            Err(failure) => why = shortened(&failure.message),
+            cut => cut.unwrap_or_else(|failure| vec![Some(failure.message); orders.len()]),
+        };
+        let mut cuts = Vec::new();
+        for ((order, path), problem) in orders.iter().zip(paths).zip(problems) {
+            let mut digest = String::new();
+            if problem.is_none() {
+                digest = hex::encode(Sha256::digest(tokio::fs::read(&path).await.map_err(disk)?));
+                self.remote.put(&digest, &path).await?;
+            }
+            cuts.push(v1::CropCut {
+                id: order.id.clone(),
+                digest,
+                why: shortened(&problem.unwrap_or_default()),
+            });
         }
-        Ok(v1::CropCut {
-            id: order.id,
-            digest,
-            why,
-        })
+        Ok(cuts)
     }
 
     /// Builds the gallery, and uploads it.

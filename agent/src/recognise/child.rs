@@ -223,9 +223,13 @@ impl PixelRecogniser {
                 }
                 return Ok(hex::encode(descriptor).into());
             }
-            Action::Cut { edges, to } => {
-                let edges = edges.map(|edge| edge / photo.reduction);
-                return crop::write(&photo.image, edges, to).map(serde_json::Value::from);
+            Action::Cut(crops) => {
+                let problems = crops.iter().map(|(edges, to)| {
+                    crop::write(&photo.image, edges.map(|edge| edge / photo.reduction), to).err()
+                });
+                return Ok(problems
+                    .map(|problem| problem.map(|failure| failure.message))
+                    .collect());
             }
         };
         self.switch_to(gallery)?;

@@ -39,6 +39,9 @@ pub struct Object {
     /// True for a price tag that is yellow, orange or red.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub signal_colour: bool,
+    /// For a price tag, as much of its price as was read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tag_price: Option<String>,
     /// For a display, the name of the promotional material whose picture it matches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pos_material: Option<String>,

@@ -15,6 +15,15 @@ pub fn environment() -> Result<Environment, String> {
     environment_on(None)
 }
 
+/// The one environment that the tests of a process share. `None` if ONNX Runtime is not installed.
+#[cfg(test)]
+pub fn for_tests() -> Option<&'static Environment> {
+    static SHARED: std::sync::OnceLock<Environment> = std::sync::OnceLock::new();
+    rebound_needs::Need::ONNX_RUNTIME
+        .met(runtime::find().is_ok())
+        .then(|| SHARED.get_or_init(|| environment().unwrap()))
+}
+
 /// Whether ONNX Runtime's library was built for CUDA, so that models can run on GPUs.
 pub fn has_cuda() -> Result<bool, String> {
     environment()?;

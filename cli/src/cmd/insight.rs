@@ -378,12 +378,12 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
         let target = main.and_then(|one| Some(format!("{:.1}%", one.target? * 100.0)));
         cells.extend(has_change.then(|| or_dash(change)));
         cells.extend(has_target.then(|| or_dash(target)));
-        cells.extend(
-            answer
-                .view
-                .is_reviewed()
-                .then(|| review::words(main.and_then(|one| one.review).unwrap_or_default())),
-        );
+        cells.extend(answer.view.is_reviewed().then(|| {
+            review::words(
+                main.and_then(|one| one.review).unwrap_or_default(),
+                main.and_then(|one| one.open) > Some(0),
+            )
+        }));
         table.row(cells);
     }
     table

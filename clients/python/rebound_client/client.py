@@ -25,7 +25,7 @@ WAIT_SECONDS_MAX = 60
 
 Verdict = Literal["done", "not-possible", "wrong", "yes", "no"]
 Label = Literal["product", "not-in-catalogue", "not-a-pack", "not-here", "other-category"]
-Scene = Literal["main", "display", "cooler"]
+Scene = Literal["main", "display", "cooler", "close-up"]
 
 
 class Client:

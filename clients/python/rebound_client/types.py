@@ -839,9 +839,11 @@ class ReportTag(TypedDict):
     """
 
     box: ReportBox
+    doubted: NotRequired[ReportPrice]
     duplicate_of: NotRequired[ReportPlace]
     price: float | None
     row: ReportRow
+    whole: NotRequired[ReportCount]
 
 
 ReportTagIndex: TypeAlias = int
@@ -889,6 +891,7 @@ class ReviewPeriod(TypedDict):
     Which period to review.
     """
 
+    category: NotRequired[str | None]
     day: NotRequired[str | None]
     draw: NotRequired[bool | None]
     period: NotRequired[str | None]
@@ -987,6 +990,18 @@ class TaskResult(TypedDict):
     task: int
     url: str
     version: NotRequired[str | None]
+
+
+class TeachingProgress(TypedDict):
+    """
+    How far teaching has come.
+    """
+
+    is_learning: bool
+    packs: int
+    products: int
+    settled_packs: int
+    taught_products: int
 
 
 class Token(TypedDict):
@@ -1158,10 +1173,12 @@ class CorrectionSample(TypedDict):
 
 class GroupAnswer(TypedDict):
     """
-    Says what the samples of a group are. It has either `sku` or `not_in_catalogue`.
+    Says what the samples of a group are. It has one of `sku`, `not_in_catalogue` and `mark`.
     """
 
+    mark: NotRequired[str | None]
     not_in_catalogue: NotRequired[bool | None]
+    others: NotRequired[list[PackPlace]]
     places: list[PackPlace]
     sku: NotRequired[str | None]
 
@@ -1317,10 +1334,13 @@ class PackGroup(TypedDict):
 
 class PackGroupList(TypedDict):
     """
-    The largest groups of packs.
+    What is left to teach.
     """
 
+    first_groups: int
     groups: list[PackGroup]
+    products: list[PackGroup]
+    progress: TeachingProgress
     total_groups: int
     total_packs: int
     without_photo: int
@@ -1399,6 +1419,7 @@ class NotCheckedItem(TypedDict):
 
 
 class Overlap(TypedDict):
+    ambiguous: NotRequired[bool]
     duplicates: ReportCount
     merged: bool
     photos: list[ReportPhoto]
@@ -1419,6 +1440,7 @@ class Photos(TypedDict):
 class PricesNotCheckedItem(TypedDict):
     agreed: ReportPrice
     box: ReportBox
+    cents_unread: NotRequired[bool]
     name: str
     photo: ReportPhoto
     seen: float | None
@@ -1550,6 +1572,30 @@ class ReportGap(TypedDict):
     tag: NotRequired[ReportTagIndex]
 
 
+class ReportGapProposal(TypedDict):
+    id: str
+    reasons: list[
+        Literal[
+            'tag', 'around', 'planogram', 'last-visit', 'price', 'neighbour', 'brand'
+        ]
+    ]
+    sku: ReportSku
+
+
+class ReportGapTask(TypedDict):
+    """
+    An empty place. It takes the answers done (refilled), not-possible (out of stock) and wrong (no gap).
+    """
+
+    answer: NotRequired[ReportAnswer]
+    box: ReportBox
+    id: str
+    photo: ReportPhoto
+    proposals: list[ReportGapProposal]
+    tag: NotRequired[ReportTag]
+    text: str
+
+
 class ReportPanorama(TypedDict):
     """
     Joined photos as one picture. A usual pack is about 100 of its units high.
@@ -1597,6 +1643,7 @@ class ReportPlanogramCheck(TypedDict):
 class ReportPriceCheck(TypedDict):
     agreed: float | None
     box: ReportBox
+    cents_unread: NotRequired[bool]
     name: str
     offer: NotRequired[bool]
     ok: bool | None
@@ -1611,8 +1658,10 @@ class ReportQuestion(TypedDict):
     """
 
     answer: NotRequired[ReportAnswer]
+    asked_as: NotRequired[str]
     family: NotRequired[str]
     id: str
+    later: NotRequired[bool]
     name: str
     places: list[ReportRegion]
     sku: ReportSku
@@ -1873,6 +1922,7 @@ class ReportAction(TypedDict):
     answer: NotRequired[ReportAnswer]
     bay: NotRequired[int]
     box: NotRequired[ReportBox]
+    cents_unread: NotRequired[bool]
     have: NotRequired[ReportCount]
     id: str
     name: str
@@ -1942,6 +1992,7 @@ class Report(TypedDict):
     displays: NotRequired[list[ReportDisplayCheck]]
     figures: Figures
     format: Literal[1]
+    gaps: NotRequired[list[ReportGapTask]]
     language: Literal['en', 'de']
     must_stock: NotRequired[MustStock]
     name: NotRequired[str]

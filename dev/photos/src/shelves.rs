@@ -5,6 +5,7 @@ pub mod figures;
 pub mod levels;
 mod lists;
 mod pairs;
+pub mod person;
 pub mod results;
 pub mod sheet;
 #[cfg(test)]
@@ -25,7 +26,7 @@ use rebound_shelf::visit::{Outcome, Photo, Visit};
 use crate::boxes::{self, Boxes};
 use crate::rng::Rng;
 use figures::ShelfScore;
-use results::Results;
+use results::{Recorded, Results};
 
 /// Score a recogniser on photos with a truth.json: packs, tags, gaps, names, prices, claims and questions.
 #[derive(Clone, Debug, clap::Args)]
@@ -57,6 +58,9 @@ pub struct ShelvesArgs {
     /// Teach each product with up to N of its true boxes, never from the photo that is being scored; 0 to 5
     #[arg(long, value_name = "N", default_value_t = 0, requires = "catalogue", conflicts_with = "results", value_parser = clap::value_parser!(u8).range(0..=5))]
     pub teach: u8,
+    /// Play a person who teaches with every second photo; score the others after 0, 50 and 200 answers, up to N
+    #[arg(long, value_name = "N", requires = "catalogue", conflicts_with_all = ["results", "teach", "sheet"])]
+    pub answers: Option<usize>,
     /// Random seed for the absent products on the must-stock lists, and for the boxes that teach
     #[arg(long, value_name = "N", default_value_t = crate::DEFAULT_SEED)]
     pub seed: u64,
@@ -120,6 +124,14 @@ impl Set {
         })
     }
 
+    /// Every second photo, and the others.
+    pub fn halves(&self) -> [Set; 2] {
+        [0, 1].map(|first| Set {
+            folder: self.folder.clone(),
+            boxes: self.boxes.clone().into_iter().skip(first).step_by(2).collect(),
+        })
+    }
+
     /// The file of a photo that the truth lists.
     pub fn path(&self, photo: &str) -> PathBuf {
         self.folder.join(photo)
@@ -158,7 +170,7 @@ impl Set {
                 score.without_result += 1;
                 continue;
             };
-            let report = report(photo, &recorded.result, &recorded.taught, &index);
+            let report = report(photo, recorded, &index);
             score.add(photo, labels, &report, recorded.processor_ms, &index);
             if let Some(list) = lists.get(photo) {
                 score.add_list(photo, labels, list, &report);
@@ -172,8 +184,8 @@ impl Set {
 }
 
 /// The report of a visit that has this one photo, to a store of the photo's name.
-fn report(photo: &str, result: &serde_json::Value, taught: &BTreeSet<String>, index: &Index) -> Report {
-    let outcome = Recognised::parse(result.to_string().as_bytes());
+fn report(photo: &str, recorded: &Recorded, index: &Index) -> Report {
+    let outcome = Recognised::parse(recorded.result.to_string().as_bytes());
     let visit = Visit {
         id: photo.to_owned(),
         store: photo.to_owned(),
@@ -184,7 +196,8 @@ fn report(photo: &str, result: &serde_json::Value, taught: &BTreeSet<String>, in
             outcome: outcome.map_or_else(|error| Outcome::Unusable(error.to_string()), Outcome::Seen),
         }],
         closed: true,
-        taught: taught.clone(),
+        taught: recorded.taught.clone(),
+        crops: recorded.crops.clone(),
         ..Default::default()
     };
     let basis = Basis {

@@ -9,6 +9,8 @@ use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::{clean, counted};
 use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::geometry::Area;
+use rebound_shelf::teaching::TaughtCrop;
 
 use super::recognise::Process;
 use super::shelves::{Set, ShelvesArgs};
@@ -22,6 +24,8 @@ pub struct Galleries<'a> {
     crops: BTreeMap<&'a str, Vec<(&'a str, Entry)>>,
     /// How many crops of a product a gallery has at most.
     teach: usize,
+    /// What a played person has taught.
+    pub answered: Vec<(TaughtCrop, Entry)>,
 }
 
 impl<'a> Galleries<'a> {
@@ -39,6 +43,7 @@ impl<'a> Galleries<'a> {
             store,
             entries: Vec::new(),
             crops: BTreeMap::new(),
+            answered: Vec::new(),
             teach: args.teach.into(),
         };
         if !process.manifest.uses_pictures() {
@@ -49,36 +54,18 @@ impl<'a> Galleries<'a> {
             counted(catalogue.products.len() as u64, "product")
         ));
         let scratch = store.join("scratch");
-        let mut describe = |process: &mut Process, sku: &str, kind, path: &Path| {
-            let descriptor = match process.request(path, Action::Describe(kind))? {
-                Outcome::Ok(text) => {
-                    hex::decode(text.as_str().unwrap_or_default()).map_err(|why| why.to_string())
-                }
-                Outcome::Error(why) => Err(why.message),
-            };
-            let descriptor = descriptor.map_err(|why| {
-                ctx.out
-                    .note(&clean(&format!("A picture of {sku} is left out: {why}")))
-            });
-            let entry = |descriptor| Entry {
-                sku: sku.into(),
-                picture: String::new(),
-                kind,
-                descriptor,
-            };
-            Ok::<_, Failure>(descriptor.ok().map(entry))
-        };
         // The model for names stays loaded only until the next picture.
         for product in &catalogue.products {
             if process.manifest.describes_names() && !product.caption().is_empty() {
                 std::fs::write(&scratch, product.caption()).map_err(unwritten)?;
                 all.entries
-                    .extend(describe(process, &product.sku, PictureKind::Name, &scratch)?);
+                    .extend(describe(ctx, process, &product.sku, PictureKind::Name, &scratch)?);
             }
         }
         for (sku, pictures) in catalogue.pictures() {
             for picture in pictures {
                 all.entries.extend(describe(
+                    ctx,
                     process,
                     sku,
                     PictureKind::PackShot,
@@ -96,21 +83,40 @@ impl<'a> Galleries<'a> {
                 let lacks = |scored: &String| {
                     scored != photo && crops.iter().filter(|crop| crop.0 != scored).count() < all.teach
                 };
-                let edges = <[i32; 4]>::from(area).map(|edge| edge.max(0).unsigned_abs());
-                let cut = Action::Cut {
-                    edges,
-                    to: scratch.clone(),
-                };
-                if set.boxes.keys().any(lacks)
-                    && matches!(process.request(&set.path(photo), cut)?, Outcome::Ok(_))
-                {
+                if set.boxes.keys().any(lacks) {
                     crops.extend(
-                        describe(process, sku, PictureKind::Crop, &scratch)?.map(|entry| (photo, entry)),
+                        crop(ctx, process, sku, &set.path(photo), area, store)?.map(|entry| (photo, entry)),
                     );
                 }
             }
         }
         Ok(all)
+    }
+
+    /// Puts these crops from the photos of `set` in the place of those that the person had taught before.
+    pub fn learn(
+        &mut self,
+        ctx: &mut Context,
+        process: &mut Process,
+        set: &Set,
+        crops: Vec<TaughtCrop>,
+    ) -> Result<(), Failure> {
+        self.answered.retain(|(known, _)| crops.contains(known));
+        let photos = Vec::from_iter(set.boxes.keys());
+        for new in crops {
+            if self.answered.iter().all(|(known, _)| *known != new) {
+                let entry = crop(
+                    ctx,
+                    process,
+                    &new.sku,
+                    &set.path(photos[new.place.job as usize]),
+                    new.place.area,
+                    self.store,
+                )?;
+                self.answered.extend(entry.map(|entry| (new, entry)));
+            }
+        }
+        Ok(())
     }
 
     /// What to ask of the recogniser for this photo, and the products that other photos have taught.
@@ -119,7 +125,9 @@ impl<'a> Galleries<'a> {
             .crops
             .values()
             .flat_map(|crops| crops.iter().filter(|crop| crop.0 != photo).take(self.teach));
-        let crops = crops.map(|(_, entry)| entry);
+        let crops = crops
+            .map(|(_, entry)| entry)
+            .chain(self.answered.iter().map(|(_, entry)| entry));
         let taught = crops.clone().map(|entry| entry.sku.clone()).collect();
         let entries: Vec<Entry> = self.entries.iter().chain(crops).cloned().collect();
         if entries.is_empty() {
@@ -129,6 +137,52 @@ impl<'a> Galleries<'a> {
             .write(&self.store.join("gallery"))
             .map_err(unwritten)?;
         Ok((Action::RecogniseWith(file), taught))
+    }
+}
+
+/// `None`: it has failed, which is noted.
+fn describe(
+    ctx: &mut Context,
+    process: &mut Process,
+    sku: &str,
+    kind: PictureKind,
+    path: &Path,
+) -> Result<Option<Entry>, Failure> {
+    let descriptor = match process.request(path, Action::Describe(kind))? {
+        Outcome::Ok(text) => hex::decode(text.as_str().unwrap_or_default()).map_err(|why| why.to_string()),
+        Outcome::Error(why) => Err(why.message),
+    };
+    let descriptor = descriptor.map_err(|why| {
+        ctx.out
+            .note(&clean(&format!("A picture of {sku} is left out: {why}")))
+    });
+    let entry = |descriptor| Entry {
+        sku: sku.into(),
+        picture: String::new(),
+        kind,
+        descriptor,
+    };
+    Ok(descriptor.ok().map(entry))
+}
+
+/// Describes a part of a photo.
+fn crop(
+    ctx: &mut Context,
+    process: &mut Process,
+    sku: &str,
+    photo: &Path,
+    area: Area,
+    store: &Path,
+) -> Result<Option<Entry>, Failure> {
+    let (edges, file) = (
+        <[i32; 4]>::from(area).map(|edge| edge.max(0).unsigned_abs()),
+        store.join("crop"),
+    );
+    match process.request(photo, Action::Cut(vec![(edges, file.clone())]))? {
+        Outcome::Ok(problems) if problems[0].is_null() => {
+            describe(ctx, process, sku, PictureKind::Crop, &file)
+        }
+        _ => Ok(None),
     }
 }
 

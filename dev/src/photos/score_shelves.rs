@@ -33,6 +33,17 @@ pub fn run(ctx: &mut Context, args: &ShelvesArgs) -> Result<Exit, Failure> {
             let folder = recognisers(ctx, args.recognisers.as_deref(), name)?.join(name);
             let mut process = Process::start(&folder)?;
             let galleries = Galleries::new(ctx, &mut process, &catalogue, store.path(), &set, args)?;
+            if let Some(answers) = args.answers {
+                return super::score_teaching::run(
+                    ctx,
+                    &mut process,
+                    &set,
+                    galleries,
+                    &catalogue,
+                    args,
+                    answers,
+                );
+            }
             recognise(ctx, &mut process, &set, &galleries)?
         }
     };
@@ -51,7 +62,7 @@ pub fn run(ctx: &mut Context, args: &ShelvesArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn failed(error: ShelvesError) -> Failure {
+pub(super) fn failed(error: ShelvesError) -> Failure {
     Failure::failed(error.to_string())
 }
 
@@ -92,7 +103,7 @@ fn catalogue(ctx: &mut Context, args: &ShelvesArgs, store: &Path) -> Result<Cata
 }
 
 /// Runs the recogniser on each photo. A photo that fails is named, and gets the result `null`.
-fn recognise(
+pub(super) fn recognise(
     ctx: &mut Context,
     process: &mut Process,
     set: &Set,
@@ -121,6 +132,7 @@ fn recognise(
             photo: photo.clone(),
             result,
             taught,
+            crops: galleries.answered.iter().map(|(crop, _)| crop.clone()).collect(),
             processor_ms: after.zip(before).map(|(after, before)| after - before),
         };
         results.insert(photo.clone(), recorded);

@@ -32,6 +32,8 @@ pub async fn run_duties(
             let own = shelf.clone();
             duties.spawn(async move { own.keep_facts(days).await });
             let own = shelf.clone();
+            duties.spawn(async move { own.keep_teaching().await });
+            let own = shelf.clone();
             duties.spawn(async move { own.lead(rate).await });
             let own = server.clone();
             duties.spawn(async move { sweep::lead(&own.files, &*own.usage).await });

@@ -84,13 +84,20 @@ impl Builder {
     fn add_products(&mut self, report: &Report) {
         // Of several tags the lowest counts: a shopper would pay that.
         let mut tags: BTreeMap<&str, &PriceCheck> = BTreeMap::new();
-        for tag in &report.prices {
+        for tag in report.prices.iter().filter(|tag| !tag.cents_unread) {
             let lowest = tags.entry(&tag.sku).or_insert(tag);
             if tag.seen < lowest.seen {
                 *lowest = tag;
             }
         }
-        let unread = report.unread_prices();
+        // The facts have only exact prices.
+        let mut unread = report.unread_prices();
+        let agreed = report
+            .prices
+            .iter()
+            .filter(|tag| tag.agreed.is_some())
+            .map(|tag| tag.sku.as_str());
+        unread.extend(agreed.filter(|sku| !tags.contains_key(sku)));
         for one in &report.assortment {
             let tag = tags.get(one.sku.as_str());
             let facings_in = |scene| {

@@ -154,6 +154,8 @@ impl View {
                 ("accuracy", Ratio),
                 ("brand_accuracy", Ratio),
                 ("brand_recall", Ratio),
+                ("names_right", Ratio),
+                ("packs_named", Ratio),
             ],
             View::Gaps | View::Repeated => &[("out_of_stock", Ratio)],
         }

@@ -14,13 +14,19 @@ use rebound_shelf::visit::Answer;
 use serde::{Deserialize, Serialize};
 
 /// What people have said in a visit, oldest first.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Said {
     pub answers: Vec<Answer>,
     pub corrections: Vec<Correction>,
 }
 
 impl Said {
+    /// Puts an answer in the place of an earlier one to the same thing.
+    pub fn add(&mut self, answer: &Answer) {
+        self.answers.retain(|earlier| earlier.action != answer.action);
+        self.answers.push(answer.clone());
+    }
+
     /// What each correction still teaches.
     pub fn lessons(&self) -> Vec<Correction> {
         let all = &self.corrections;
@@ -76,21 +82,6 @@ pub async fn read_list(
         }
     }
     Ok((revision, said))
-}
-
-/// Puts an answer in the place of an earlier one to the same thing. Returns the new list.
-pub async fn add_answer(
-    documents: &DocumentStore,
-    by: &Caller,
-    prefix: &str,
-    view: &VisitView,
-    answer: &Answer,
-) -> Result<Said, NodeError> {
-    let add = |said: &mut Said| {
-        said.answers.retain(|one| one.action != answer.action);
-        said.answers.push(answer.clone());
-    };
-    change_list(documents, by, prefix, view, add).await
 }
 
 /// Returns the new list. Writes nothing if `change` changes nothing.

@@ -2,6 +2,7 @@
 //! finished, the next one does the same work again.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rebound_core::replica::DocumentTask;
 use rebound_service::backend::ReportWork;
@@ -9,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::service::ShelfService;
+use crate::teacher::Teacher;
 
 impl ShelfService {
     /// Makes and sends the reports that the core asks for. Runs until the node has ended.
@@ -43,6 +45,38 @@ impl ShelfService {
 
     /// Keeps the facts of the last `days` days up to date. This server must lead.
     pub async fn keep_facts(&self, days: u32) {
-        self.facts.lead(&self.reports, days).await;
+        futures_util::future::join(
+            self.facts.lead(&self.reports, days),
+            crate::usual_prices::keep_prices(self),
+        )
+        .await;
+    }
+
+    /// Finishes lessons that a call has left half done, and has them built into galleries. This server must lead.
+    pub async fn keep_teaching(&self) {
+        let pauses = &self.pictures.pauses;
+        let environments = loop {
+            match self.facts.environments().await {
+                Ok(all) => break all.unwrap_or_default().1,
+                Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
+            }
+        };
+        environments
+            .iter()
+            .for_each(|environment| pauses.note(environment));
+        loop {
+            let environment = pauses.next().await;
+            let teach = async {
+                Teacher::begin(self, &self.documents.origin(&environment).by).await?;
+                self.galleries.learn(&environment).await
+            };
+            if let Err(why) = teach.await {
+                tracing::warn!(environment, %why, "the gallery lacks the latest lessons");
+                // After a refusal, the next lesson or visit tries again.
+                if why.rejection().is_none() {
+                    pauses.remind(&environment);
+                }
+            }
+        }
     }
 }

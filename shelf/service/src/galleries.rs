@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use rebound_core::query::GetRunOwner;
 use rebound_core::reply::CommandError;
+use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::{Index, JobId, SECOND};
 use rebound_proto::v1;
 use rebound_proto::v1::gallery_reply::Next;
@@ -25,6 +26,7 @@ use crate::catalogues::Catalogues;
 use crate::pictures::{Picture, Pictures, Source};
 use crate::threads::Threads;
 
+mod lessons;
 mod names;
 mod pointer;
 
@@ -101,6 +103,8 @@ struct GalleryState {
     ready: Option<(Index, String)>,
     /// When the missing pictures were last looked for, and [`FileStore::puts`] at that time.
     looked: Option<(Instant, u64)>,
+    /// Since when visits have got a gallery that lacks lessons.
+    outdated_since: Option<Instant>,
     asked: Instant,
 }
 
@@ -113,6 +117,7 @@ pub struct Galleries {
     catalogues: Catalogues,
     pictures: Pictures,
     memory: Mutex<BTreeMap<Key, GalleryState>>,
+    learning: tokio::sync::Mutex<BTreeMap<String, lessons::Learning>>,
     /// Tells waiting workers that a lease has ended.
     released: Notify,
 }
@@ -133,6 +138,7 @@ impl Galleries {
             pictures: pictures.clone(),
             memory: Mutex::default(),
             released: Notify::new(),
+            learning: Default::default(),
         }
     }
 
@@ -149,6 +155,7 @@ impl Galleries {
             lease: None,
             ready: None,
             looked: None,
+            outdated_since: None,
             asked: now,
         });
         one.asked = now;
@@ -253,23 +260,31 @@ impl Galleries {
             return Ok(Next::Ready(digest));
         }
         let is_taken = lease.is_some_and(|lease| !lease.is_of(claim));
-        // The other worker may only be adding names. The document then has a gallery that serves.
-        if is_taken && key.2 != Format::Named {
-            return Ok(Next::Wait(v1::Nothing {}));
-        }
         // The reads below see all entries up to this one.
         let covers = self.node.status().status.applied;
+        let catalogue = self.documents.newest(&key.0, CATALOGUE).await?;
         let version = self.pictures.version(&key.0).await?;
         let mut pointer = self.pointer(key).await?;
         if let Some(pointer) = &pointer
             && pointer.basis.is_current(version)
             && lost.as_ref() != Some(&pointer.gallery.digest)
+            // With names, another worker may only be adding some. Else it mends this gallery.
+            && !(is_taken && key.2 != Format::Named)
             && !self.may_be_better(key, pointer).await
         {
             if let Err(why) = self.prolong(key, pointer).await {
                 tracing::warn!(environment = key.0, %why, "a gallery's document was not renewed; the next photo tries again");
             }
             return Ok(self.ready(key, claim, covers, pointer.gallery.digest.clone()));
+        }
+        if let Some(pointer) = &pointer
+            && !pointer.basis.is_current(version)
+            && lost.is_none()
+            && cut_covers.is_none()
+            && self.serves_meanwhile(key, claim, pointer).await?
+        {
+            self.release(key, claim, None);
+            return Ok(Next::Ready(pointer.gallery.digest.clone()));
         }
         let covers = cut_covers.unwrap_or(covers);
         if is_taken || !self.lease(key, claim, covers) {
@@ -294,7 +309,7 @@ impl Galleries {
         {
             pointer = None;
         }
-        let basis = Basis::of(version, &pictures, crops.is_empty());
+        let basis = Basis::of(version, catalogue, &pictures, crops.is_empty());
         let gallery = match pointer {
             _ if pictures.is_empty() => v1::Gallery::default(),
             Some(same) if same.basis.has_list_of(&basis) && same.gallery.left_out == 0 => same.gallery,
@@ -338,6 +353,7 @@ impl Galleries {
     /// Ends the worker's lease, if it has one, and remembers the newest gallery, if there is news of it.
     fn release(&self, key: &Key, claim: &v1::Claim, ready: Option<(Index, String)>) {
         let released = self.with(key, |one| {
+            one.outdated_since.take_if(|_| ready.is_some());
             one.ready = ready.or(one.ready.take());
             one.lease.take_if(|lease| lease.is_of(claim))
         });

@@ -41,7 +41,7 @@ calls! {
     "Insight/Invent", ADMIN => invent(v1::InventVisitsRequest) -> v1::InventVisitsReply;
 }
 
-async fn turn(facts: &Facts, environment: &str) -> Result<OwnedSemaphorePermit, ApiError> {
+pub(crate) async fn turn(facts: &Facts, environment: &str) -> Result<OwnedSemaphorePermit, ApiError> {
     let turn = tokio::time::timeout(TURN_WAIT_MAX, facts.turns.take(environment, 1)).await;
     turn.map_err(|_| ApiError::overloaded("views that are being computed"))
 }

@@ -19,9 +19,9 @@ use rebound_shelf::visit::Confirmed;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::answers::Said;
-use crate::pictures::variety::Appearance;
 use crate::pictures::{CORRECTED, Crop, Learnt, Pictures};
 use crate::results::whole_uri;
+use rebound_shelf::teaching::variety::Appearance;
 
 /// The name prefix of the authors' lists; the [`author_key`] follows it.
 const BY_AUTHOR: &str = "corrections/";
@@ -100,10 +100,7 @@ pub async fn before(
     Ok(all)
 }
 
-/// Teaches what a visit's corrections say now, and takes back what those with the ids `undone` have taught. The
-/// lessons `known` have given their pictures before.
-///
-/// The caller holds [`Pictures::teaching`].
+/// Teaches what a visit's corrections say now, and takes back what the undone ones have taught.
 pub async fn teach(
     documents: &DocumentStore,
     learnt: &Pictures,
@@ -171,6 +168,7 @@ async fn pictures(
             let appearance = Appearance {
                 look: sample.look.clone(),
                 quality: sample.quality,
+                is_cut: false,
             };
             let mut new = Learnt::new(by, lesson.at_us, &lesson.visit, &question, pack, crop, appearance);
             new.by.clone_from(&lesson.by);

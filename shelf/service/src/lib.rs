@@ -15,9 +15,11 @@ mod answers;
 mod catalogues;
 mod deliveries;
 mod duties;
+mod experience;
 mod facts;
 mod galleries;
 mod lessons;
+mod notes;
 mod open_uploads;
 mod pack_groups;
 mod pictures;
@@ -25,8 +27,10 @@ mod reports;
 mod results;
 mod revisions;
 mod service;
+mod teacher;
 mod threads;
 mod upload_memory;
+mod usual_prices;
 
 pub use service::ShelfService;
 

@@ -1,7 +1,6 @@
-//! Gathers the unknown and doubtful packs of recent visits, so that one answer can name all that look alike. Reports say
-//! which packs these are, and results have their looks. Start with [`Doubts::recent`], then see [`grouping`].
+//! Gathers the packs of recent visits for [teaching](rebound_shelf::teaching). Reports say which are in doubt, and results
+//! have their looks. Start with [`Doubts::recent`].
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,17 +10,14 @@ use rebound_proto::v1;
 use rebound_service::backend::NodeError;
 use rebound_service::documents::DocumentStore;
 use rebound_shelf::report::{PhotoShelf, Report, SURE};
-use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Facing;
+use rebound_shelf::teaching::Sighting;
 use rebound_turns::Turns;
 
-use crate::pictures::variety::Appearance;
 use crate::results::seen;
 use crate::revisions::Revisions;
 
-pub mod grouping;
-
-use grouping::Sighting;
+pub mod marks;
 
 /// Maximum number of visits whose packs are grouped, the last reported first.
 const VISITS_MAX: usize = 200;
@@ -32,11 +28,11 @@ const OF_VISIT_MAX: usize = 2_000;
 /// The cache is emptied when it has this many sightings and visits. Each takes about 1 KB.
 const CACHED_MAX: usize = 5 * SIGHTINGS_MAX;
 
-/// Unknown and doubtful packs.
+/// The packs of some visits.
 #[derive(Clone, Default)]
 pub struct Packs {
-    pub sightings: Vec<Arc<Sighting>>,
-    /// How many more are on photos that are not in the file store.
+    pub sightings: Vec<Arc<(Sighting, v1::UnknownPack)>>,
+    /// How many unknown or doubtful ones are on photos that are not in the file store.
     pub without_photo: u32,
 }
 
@@ -107,10 +103,13 @@ impl Doubts {
             let doubtful = Vec::from_iter(facings.filter(|one| one.sku.is_none() || one.confidence < SURE));
             if !kept.contains(&photo.job) {
                 packs.without_photo += doubtful.into_iter().map(count).sum::<u32>();
-            } else if !doubtful.is_empty() && packs.sightings.len() < OF_VISIT_MAX {
+            } else if photo.shelf.is_some() && packs.sightings.len() < OF_VISIT_MAX {
                 let seen = seen(&self.documents, environment, photo.job, photo.task).await?;
-                let found = sightings(&report, photo, doubtful, &seen);
-                packs.sightings.extend(found.into_iter().map(Arc::new));
+                for (sighting, facings) in Sighting::on(photo, &seen) {
+                    packs
+                        .sightings
+                        .push(Arc::new((sighting, listed(&report, photo, facings[0]))));
+                }
             }
         }
         let mut cache = cache();
@@ -137,34 +136,6 @@ pub async fn kept_photos(
 /// A pack on two photos counts on one of them.
 fn count(facing: &Facing) -> u32 {
     facing.duplicate_of.is_none().into()
-}
-
-/// Joins facings of a photo with its result.
-fn sightings(report: &Report, photo: &PhotoShelf, facings: Vec<&Facing>, seen: &Recognised) -> Vec<Sighting> {
-    let mut facings = Vec::from_iter(
-        facings
-            .into_iter()
-            .map(|one| (one, Appearance::of(seen, one.area))),
-    );
-    facings.sort_by_key(|(_, appearance)| Reverse(appearance.quality));
-    let mut all: Vec<Sighting> = Vec::new();
-    for (facing, appearance) in facings {
-        let is_equal =
-            |one: &&mut Sighting| appearance.look.is_some() && one.appearance.look == appearance.look;
-        if let Some(equal) = all.iter_mut().find(is_equal) {
-            equal.packs += count(facing);
-            continue;
-        }
-        let object = seen.objects.iter().find(|object| object.area == facing.area);
-        all.push(Sighting {
-            key: (photo.job, photo.task, facing.area),
-            listed: listed(report, photo, facing),
-            appearance,
-            candidates: object.map(|object| object.candidates.clone()).unwrap_or_default(),
-            packs: count(facing),
-        });
-    }
-    all
 }
 
 /// A facing as lists show it.

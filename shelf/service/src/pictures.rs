@@ -7,6 +7,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use rebound_core::command::Finish;
@@ -17,20 +18,19 @@ use rebound_service::backend::NodeError;
 use rebound_service::documents::{DocumentStore, LEVEL};
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
 use rebound_shelf::geometry::Area;
+use rebound_shelf::teaching::TaughtCrop;
+use rebound_shelf::teaching::variety::Appearance;
 use rebound_shelf::visit::Confirmed;
-use rebound_turns::Locks;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::catalogues::Catalogues;
 
 mod choice;
+mod pauses;
 mod taught;
 #[cfg(test)]
 mod tests;
-pub mod variety;
-
-use variety::Appearance;
 
 /// The prefix of the documents' names; the shard follows it.
 const LEARNT: &str = "learnt/";
@@ -149,6 +149,14 @@ impl Learnt {
         !self.pack.sku.is_empty() && catalogue.product(&self.pack.sku).is_none()
     }
 
+    pub fn into_crop(self) -> TaughtCrop {
+        TaughtCrop {
+            place: self.pack.place(),
+            sku: self.pack.sku,
+            appearance: self.appearance,
+        }
+    }
+
     pub fn has_failed(&self) -> bool {
         matches!(self.crop, Crop::Failed(_))
     }
@@ -183,8 +191,8 @@ pub struct Pictures {
     documents: DocumentStore,
     catalogues: Catalogues,
     taught: taught::Taught,
-    /// Held while an answer and what it teaches are written, so that both follow the same answer.
-    pub teaching: Locks,
+    /// Tells the leader when teaching has paused.
+    pub pauses: Arc<pauses::Pauses>,
 }
 
 impl Pictures {
@@ -193,7 +201,7 @@ impl Pictures {
             documents: documents.clone(),
             catalogues: catalogues.clone(),
             taught: taught::Taught::new(taught::ENVIRONMENTS_MAX),
-            teaching: Locks::default(),
+            pauses: Arc::default(),
         }
     }
 
@@ -279,7 +287,6 @@ impl Pictures {
 
     /// Learns these packs, and no longer what they were called before. Safe to repeat.
     pub async fn name_packs(&self, by: &Caller, new: &[Learnt]) -> Result<(), NodeError> {
-        let _turn = self.teaching.lock(&by.environment).await;
         let mut earlier = self.all_learnt(&by.environment).await?;
         earlier.retain(|one| {
             new.iter()
@@ -349,6 +356,7 @@ impl Pictures {
                 return Ok(());
             }
             choice::choose(&mut all);
+            self.pauses.note(&by.environment);
             let json = serde_json::to_vec(&all).map_err(|_| RequestError::Unknown)?;
             let content = zstd::encode_all(&json[..], LEVEL).map_err(|_| RequestError::Unknown)?;
             let written = self

@@ -20,11 +20,11 @@ use serde::{Deserialize, Serialize};
 use crate::answers::{Said, all_answers};
 use crate::catalogues::Catalogues;
 use crate::deliveries::Deliveries;
-use crate::lessons;
 use crate::pictures::Pictures;
 use crate::results::{photos_of, recognisers, with_outcome};
 use crate::revisions::{Made, Revisions, unpack};
 use crate::threads::Threads;
+use crate::{experience, lessons};
 
 mod findings;
 mod packs;
@@ -60,6 +60,7 @@ pub struct Reports {
     pub pictures: Pictures,
     pub revisions: Revisions,
     pub deliveries: Deliveries,
+    pub usual_prices: rebound_memory::Cache<experience::UsualPrices>,
     pub shared: shared::SharedReports,
     pub unsettled: revise::Unsettled,
 }
@@ -193,7 +194,8 @@ impl Reports {
         let replacement =
             |job: &JobView| Some((job.id.0, label(&job.job.labels, REPLACES_LABEL)?.to_owned()));
         let (record, state) = (&view.row.record, view.row.state);
-        let (photos, taught, lessons, last) = tokio::join!(
+        let (known, photos, taught, lessons, last) = tokio::join!(
+            experience::before(&self.documents, &self.usual_prices, environment, view),
             photos_of(&self.documents, environment, &view.jobs),
             self.pictures.taught_before(environment, view),
             lessons::before(&self.documents, environment, view),
@@ -201,6 +203,8 @@ impl Reports {
         );
         // The last report and learnt pictures only weigh doubts, and their damage has an alarm.
         let last = unless_damaged(last)?;
+        let crops = unless_damaged(taught)?;
+        let (usual_prices, reviewed) = known?;
         let scene = |job: &JobView| Some((job.id.0, SceneKind::named(label(&job.job.labels, SCENE_LABEL)?)?));
         // An older leader would take the facts of several scenes for one.
         let scenes = view
@@ -222,9 +226,13 @@ impl Reports {
             replacements: view.jobs.iter().filter_map(replacement).collect(),
             reported: view.reported.clone(),
 
-            taught: unless_damaged(taught)?,
+            taught: crops.iter().map(|crop| crop.sku.clone()).collect(),
+            crops,
+            reviewed,
+            usual_prices,
+            last_rows: Vec::new(),
             last: last.as_ref().map(Report::range).unwrap_or_default(),
-            known_sections: last.map(|last| last.known_sections()).unwrap_or_default(),
+            known_sections: last.as_ref().map(Report::known_sections).unwrap_or_default(),
             scenes,
             answers: said.answers,
             corrections: said.corrections,
@@ -234,6 +242,7 @@ impl Reports {
         visit.recognisers = recognisers(&photos, &view.jobs);
         let cluster_version = view.cluster_version;
         let compute = move || {
+            visit.last_rows = last.as_ref().map(Report::rows).unwrap_or_default();
             visit.photos = photos.into_iter().map(with_outcome).collect();
             // An older leader could not read a report with the warning about such results.
             for photo in visit.photos.iter_mut().filter(|_| cluster_version < PUSH) {

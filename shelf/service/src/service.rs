@@ -8,6 +8,7 @@ use rebound_core::limits::ENVIRONMENTS_MAX;
 use rebound_memory::Cache;
 use rebound_service::Service;
 use rebound_service::backend::Digest;
+use rebound_turns::Locks;
 use tokio::sync::Mutex;
 
 use crate::catalogues::Catalogues;
@@ -35,6 +36,8 @@ pub struct ShelfService {
     pub(crate) facts: Facts,
     pub(crate) galleries: Galleries,
     pub(crate) open_uploads: OpenUploads,
+    /// Held by the one call that teaches in an environment.
+    pub(crate) teaching: Locks,
     pub(crate) doubts: Doubts,
     pub(crate) strip_budget: StripBudget,
     pub(crate) fault_cache: FaultCache,
@@ -63,11 +66,13 @@ impl ShelfService {
                 pictures: pictures.clone(),
                 revisions: revisions.clone(),
                 deliveries: deliveries.clone(),
+                usual_prices: Cache::new(ENVIRONMENTS_MAX),
                 shared: Default::default(),
                 unsettled: Mutex::default(),
             }),
             facts: Facts::new(&scheduler, &threads, &catalogues, &revisions),
             galleries: Galleries::new(&scheduler, &threads, &catalogues, &pictures),
+            teaching: Locks::default(),
             doubts: Doubts::new(documents, &revisions),
             strip_budget: StripBudget::default(),
             fault_cache: FaultCache::default(),

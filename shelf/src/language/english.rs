@@ -20,11 +20,19 @@ pub static TEXTS: Texts = Texts {
         Task::Move {
             bay, shelf, position, ..
         } => format!("Move {name} to bay {bay}, shelf {shelf} from the top, place {position}."),
-        Task::CorrectPrice { seen, agreed } => {
-            let [seen, agreed] = [seen, agreed].map(|price| TEXTS.price(*price));
+        Task::CorrectPrice {
+            seen,
+            cents_unread,
+            agreed,
+        } => {
+            let (seen, agreed) = (TEXTS.reading(*seen, *cents_unread), TEXTS.price(*agreed));
             format!("Correct the price of {name}: {agreed}, not {seen}.")
         }
     },
+    cents_unread: "cents unread",
+    gap: "This place is empty. Refill it if you can.",
+    gaps: "Gaps",
+    more_questions: "More questions",
     retake: |number, reasons| format!("Take photo {number} again: {reasons}."),
     question: |name, has_family| {
         let start = if has_family { "Which size? " } else { "" };
@@ -40,7 +48,7 @@ pub static TEXTS: Texts = Texts {
             };
             format!(
                 "Too few packs were recognised on {photos}: {found} found, {named} of them with a product or brand. \
-                 So there are no shares, gaps or score for that shelf."
+                 So there are no shares or score for that shelf."
             )
         }
         Problem::NoProducts => "The catalogue has no products, so nothing could be checked.".into(),

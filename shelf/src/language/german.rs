@@ -38,11 +38,19 @@ pub static TEXTS: Texts = Texts {
         Task::Move {
             bay, shelf, position, ..
         } => format!("{name} umstellen: Regal {bay}, Boden {shelf} von oben, Platz {position}."),
-        Task::CorrectPrice { seen, agreed } => {
-            let [seen, agreed] = [seen, agreed].map(|price| TEXTS.price(*price));
+        Task::CorrectPrice {
+            seen,
+            cents_unread,
+            agreed,
+        } => {
+            let (seen, agreed) = (TEXTS.reading(*seen, *cents_unread), TEXTS.price(*agreed));
             format!("Preis von {name} ändern: {agreed} statt {seen}.")
         }
     },
+    cents_unread: "Cent nicht lesbar",
+    gap: "Dieser Platz ist leer. Wenn möglich, bitte auffüllen.",
+    gaps: "Lücken",
+    more_questions: "Weitere Fragen",
     retake: |number, reasons| format!("Foto {number} bitte neu aufnehmen: {reasons}."),
     question: |name, has_family| {
         let start = if has_family { "Welche Größe? " } else { "" };
@@ -58,7 +66,7 @@ pub static TEXTS: Texts = Texts {
             };
             format!(
                 "Auf {photos} wurden zu wenige Packungen erkannt: {found} gefunden, {named} davon mit Produkt oder Marke. \
-                 Deshalb gibt es für dieses Regal keine Anteile, Lücken oder Bewertung."
+                 Deshalb gibt es für dieses Regal keine Anteile und keine Bewertung."
             )
         }
         Problem::NoProducts => "Der Katalog hat keine Produkte. Deshalb konnte nichts geprüft werden.".into(),

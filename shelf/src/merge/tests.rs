@@ -507,6 +507,7 @@ fn any_content_is_merged_without_a_fault() {
                         area,
                         row,
                         duplicate_of,
+                        ..Tag::default()
                     }),
                     1 => shelf.gaps.push(Gap {
                         area,

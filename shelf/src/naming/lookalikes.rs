@@ -76,8 +76,12 @@ impl<'a> Lookalikes<'a> {
     /// The probability that a pack is this product and no lookalike of its brand, if all evidence says that it is. Equal
     /// neighbours and further photos repeat such a mistake, so nothing raises it.
     pub fn ceiling(&self, product: &Product) -> f64 {
+        (1.0 - UNLISTED) * (1.0 - UNPICTURED_BRAND * self.unpictured(product).sqrt())
+    }
+
+    /// The fraction of the products of its brand that have no picture.
+    pub fn unpictured(&self, product: &Product) -> f64 {
         let (without, all) = self.index.without_pack_shot(&product.brand);
-        let without = without - self.only_taught.get(product.brand.as_str()).unwrap_or(&0);
-        (1.0 - UNLISTED) * (1.0 - UNPICTURED_BRAND * (without as f64 / all as f64).sqrt())
+        (without - self.only_taught.get(product.brand.as_str()).unwrap_or(&0)) as f64 / all as f64
     }
 }

@@ -3,7 +3,7 @@
 use super::belief::Belief;
 use super::weights::{OTHER_SIZE, SIDE};
 use crate::catalogue::Product;
-use crate::read::amount_in;
+use crate::read::{Index, amount_in};
 use crate::shelf::Facing;
 
 /// The usual error of a ratio of two heights on a photo, as its logarithm.
@@ -16,7 +16,7 @@ const LIKELY: f64 = 0.1;
 const MEASURES_LEAST: usize = 3;
 
 /// Adds the evidence of the size of the pack `at`. `beliefs` has what each of the facings may be.
-pub fn weigh(belief: &mut Belief<'_>, at: usize, facings: &[Facing], beliefs: &[Belief<'_>]) {
+pub fn weigh(belief: &mut Belief<'_>, at: usize, facings: &[Facing], beliefs: &[Belief<'_>], index: &Index) {
     let pack = &facings[at];
     let Some((best, _)) = belief.best().filter(|_| !pack.is_cut) else {
         return;
@@ -54,7 +54,7 @@ pub fn weigh(belief: &mut Belief<'_>, at: usize, facings: &[Facing], beliefs: &[
                 .sum()
         });
     } else {
-        compare_rivals(belief, &best.brand, pack, &near);
+        compare_rivals(belief, &best.brand, pack, &near, index);
     }
 }
 
@@ -68,7 +68,13 @@ fn scales(pack: &Facing, product: &Product) -> [Option<f64>; 2] {
 }
 
 /// Without a scale: moves probability between the likely products of a brand, towards those that fit the pack's height.
-fn compare_rivals(belief: &mut Belief<'_>, brand: &str, pack: &Facing, near: &[(&Facing, &Belief<'_>)]) {
+fn compare_rivals(
+    belief: &mut Belief<'_>,
+    brand: &str,
+    pack: &Facing,
+    near: &[(&Facing, &Belief<'_>)],
+    index: &Index,
+) {
     let rivals: Vec<(&Product, f64)> = likely(belief).filter(|(other, _)| other.brand == brand).collect();
     if rivals.len() < 2 {
         return;
@@ -79,7 +85,13 @@ fn compare_rivals(belief: &mut Belief<'_>, brand: &str, pack: &Facing, near: &[(
         let seen = height(pack) / height(other);
         for (measure, probability) in likely(theirs) {
             let ratios: Option<Vec<f64>> = rivals.iter().map(|(rival, _)| ratio(rival, measure)).collect();
-            for (fit, ratio) in fits.iter_mut().zip(ratios.unwrap_or_default()) {
+            let taught = || {
+                rivals
+                    .iter()
+                    .map(|(rival, _)| index.taught_ratio(rival, measure))
+                    .collect()
+            };
+            for (fit, ratio) in fits.iter_mut().zip(ratios.or_else(taught).unwrap_or_default()) {
                 *fit += probability * (-((seen / ratio).ln() / ERROR).powi(2) / 2.0).exp();
             }
         }

@@ -8,6 +8,8 @@ use crate::read::tests::Rng;
 use crate::read::{self, Index};
 use crate::seen::{Match, Object, Recognised, Word};
 use crate::shelf::{Facing, Shelf};
+use crate::teaching::TaughtCrop;
+use crate::teaching::variety::tests::appearance;
 use crate::visit::{Outcome, Photo, Visit};
 
 /// Drinks of two brands, and soaps. `plum` has no picture, and the two colas have one design. The planogram has `lime`
@@ -125,6 +127,10 @@ fn photo(rows: &[&[&str]]) -> Recognised {
 }
 
 fn visit(store: &str, photos: Vec<Recognised>) -> Vec<Shelf> {
+    visit_with(Visit::default(), store, photos)
+}
+
+fn visit_with(known: Visit, store: &str, photos: Vec<Recognised>) -> Vec<Shelf> {
     let photo = |(task, seen)| Photo {
         job: 1,
         task,
@@ -138,10 +144,10 @@ fn visit(store: &str, photos: Vec<Recognised>) -> Vec<Shelf> {
         photos: (0..).zip(photos).map(photo).collect(),
         closed: true,
         answers: Vec::new(),
-        ..Default::default()
+        ..known
     };
     let photos: Vec<&Photo> = visit.photos.iter().collect();
-    let (shelves, _) = read::visit(&visit, &photos, &Index::new(catalogue()));
+    let (shelves, _) = read::visit(&visit, &photos, &Index::new(catalogue()).taught(&visit));
     shelves.into_iter().flatten().collect()
 }
 
@@ -381,4 +387,64 @@ fn any_scores_give_sorted_probabilities_in_any_order_of_the_boxes() {
         seen.words.reverse();
         assert_eq!(visit("planned", vec![seen]), shelves, "round {round}");
     }
+}
+
+#[test]
+fn taught_crops_tell_a_family_and_its_sizes() {
+    let crop = |(sku, design, height): (&str, usize, i32)| TaughtCrop {
+        place: crate::correction::Place {
+            area: [0, 0, 50, height].into(),
+            ..Default::default()
+        },
+        sku: sku.into(),
+        appearance: appearance(design, 0, 100),
+    };
+    let taught = |packs: &[&str]| {
+        let crops = [("lemon", 1, 100), ("lime", 1, 65), ("tonic", 2, 100)]
+            .map(crop)
+            .into();
+        visit_with(
+            Visit {
+                crops,
+                ..Visit::default()
+            },
+            "",
+            vec![photo(&[packs])],
+        )
+        .remove(0)
+    };
+    assert!(row(&[OPEN]).facings[0].family.is_none() && taught(&[OPEN]).facings[0].family.is_some());
+    assert_eq!(names(&taught(&["tonic=99", &open("^130")])), "tonic lime");
+    assert_eq!(names(&taught(&["tonic=99", OPEN])), "tonic lemon");
+}
+
+#[test]
+fn the_tag_of_a_gap_names_its_product() {
+    assert_eq!(
+        row(&["lemon=99", "gap _4006381333931"]).tags[0].sku.as_deref(),
+        Some("lime")
+    );
+}
+
+#[test]
+fn a_price_far_from_that_in_other_stores_is_doubted_unless_all_are() {
+    let doubted = |packs: &[&str]| {
+        let usual_prices = std::sync::Arc::new(
+            ["tonic", "soap1"]
+                .map(|sku| (sku.into(), vec![Price(249)]))
+                .into(),
+        );
+        let shelf = visit_with(
+            Visit {
+                usual_prices,
+                ..Visit::default()
+            },
+            "",
+            vec![photo(&[packs])],
+        )
+        .remove(0);
+        Vec::from_iter(shelf.tags.iter().filter_map(|tag| tag.doubted))
+    };
+    assert_eq!(doubted(&["tonic=99 _12,49", "soap1=99 _2,99"]), [Price(1249)]);
+    assert_eq!(doubted(&["tonic=99 _24,90", "soap1=99 _29,90"]), []);
 }

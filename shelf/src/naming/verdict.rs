@@ -55,7 +55,7 @@ impl Facing {
 
     /// Leaves the pack without a product. It gets its family if that has the confidence `least`, or else a sure brand.
     pub(crate) fn unname(&mut self, least: u8, index: &Index) {
-        let is_sure = |best: &Candidate| best.percent >= least && index.relatives(&best.sku).len() > 1;
+        let is_sure = |best: &Candidate| best.percent >= least && index.relatives(&best.sku).nth(1).is_some();
         if let Some(best) = self.likeliest_family(index).filter(is_sure) {
             self.name(&best.sku, best.percent, index);
             self.family = index.family(&best.sku).map(str::to_owned);

@@ -59,6 +59,16 @@ impl<'a> Words<'a> {
         evidence
     }
 
+    /// The product that the words name, or else the only one of these of which they have a telling word.
+    pub fn likeliest(&self, among: impl Iterator<Item = &'a Product>) -> Option<&'a Product> {
+        let mut told = among
+            .take_while(|_| !self.is_empty())
+            .filter(|product| self.weigh(product) >= WORD_MOST);
+        self.product
+            .map(|(product, _)| product)
+            .or_else(|| told.next().filter(|_| told.next().is_none()))
+    }
+
     fn weigh(&self, product: &Product) -> f64 {
         let shares = self.index.fit(product, self.read).shares.into_iter();
         let words: f64 = shares.map(|share| (-WORD * share.ln()).min(WORD_MOST)).sum();

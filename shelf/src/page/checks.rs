@@ -136,7 +136,7 @@ impl Page<'_> {
                 @for price in prices {
                     tr.wrong[price.ok == Some(false)] {
                         td { (product_name(&price.name, &price.sku)) }
-                        td { (self.texts.price(price.seen)) @if price.offer { " " small { (self.texts.offer) } } }
+                        td { (self.texts.reading(price.seen, price.cents_unread)) @if price.offer { " " small { (self.texts.offer) } } }
                         td { @if let Some(agreed) = price.agreed { (self.texts.price(agreed)) } @else { "–" } }
                     }
                 }
@@ -197,7 +197,7 @@ impl Page<'_> {
                                 (product_name(&price.name, &price.sku)) br;
                                 small {
                                     @if let Some(seen) = price.seen {
-                                        (self.texts.price_seen) " " (self.texts.price(seen)) " · "
+                                        (self.texts.price_seen) " " (self.texts.reading(seen, price.cents_unread)) " · "
                                     }
                                     (self.texts.price_agreed) " " (self.texts.price(price.agreed))
                                 }

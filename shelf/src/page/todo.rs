@@ -55,7 +55,7 @@ impl Page<'_> {
         };
         let list = html! {
             @if actions.is_empty() {
-                p { (nothing) }
+                @if !self.report.has_open_gaps() { p { (nothing) } }
             } @else {
                 ol.todo {
                     @for action in actions {
@@ -83,12 +83,41 @@ impl Page<'_> {
         }
     }
 
+    pub fn gaps(&self) -> Markup {
+        let list = html! {
+            @if !self.report.gaps.is_empty() {
+                ul.todo {
+                    @for gap in &self.report.gaps {
+                        @let proposed = gap.proposals.iter().filter(|proposal| gap.confirmed().is_none_or(|sku| sku == proposal.sku));
+                        @let area = gap.tag.iter().fold(gap.region.area, |area, tag| area.union(tag.area));
+                        li {
+                            (self.task(&gap.id, gap.answer.as_ref(), &html! {
+                                (gap.text)
+                                @for product in proposed.filter_map(|proposal| self.report.product(&proposal.sku)) { br; b { (name(&product.name)) } }
+                            }))
+                            div.where { (self.view(gap.region.photo, Some(area), Zoom::Place, &html! {})) }
+                        }
+                    }
+                }
+            }
+        };
+        section(self.texts.gaps, &list)
+    }
+
     pub fn questions(&self) -> Markup {
         let questions = &self.report.questions;
+        let some = |later: bool| {
+            html! {
+                ul.todo { @for question in questions { @if question.later == later { li.question { (self.question(question)) } } } }
+            }
+        };
         let list = html! {
             @if !questions.is_empty() {
                 p.hint { small { (self.labels.how_to_answer) } }
-                ul.todo { @for question in questions { li.question { (self.question(question)) } } }
+                (some(false))
+                @if questions.iter().any(|question| question.later) {
+                    details { summary { (self.texts.more_questions) } (some(true)) }
+                }
             }
         };
         section(self.texts.questions, &list)

@@ -130,10 +130,8 @@ mod tests {
             height: 1100,
             facings: stand.chain([(find, is_weak)]).map(facing).collect(),
             tags: Vec::from_iter(tag.map(|area| Tag {
-                price: None,
                 area: area.into(),
-                row: 0,
-                duplicate_of: None,
+                ..Tag::default()
             })),
             ..Shelf::default()
         };

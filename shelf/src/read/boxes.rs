@@ -39,12 +39,11 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
         });
     }
     for (row, at) in in_order(tags, |at| scene.tags[at].spot.x()) {
-        shelf.tags.push(Tag {
-            price: notation.price(scene.tags[at].print),
-            area: scene.tags[at].area,
+        shelf.tags.push(Tag::new(
+            notation.price(scene.tags[at].print),
+            scene.tags[at].area,
             row,
-            duplicate_of: None,
-        });
+        ));
         clues.tags.push(TagClues {
             words: scene
                 .tag_texts

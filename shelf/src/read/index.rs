@@ -8,11 +8,13 @@
 mod fit;
 mod kin;
 mod name;
+mod siblings;
 
 pub use name::Name;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::dictionary::{Dictionary, TermId};
 use super::terms::{Term, terms};
@@ -23,25 +25,26 @@ const READ_MAX: usize = 64;
 /// The first word of a name stands in for a brand only if it has this many letters. `The` and `Bio` do not.
 const BRAND_LETTERS_LEAST: usize = 4;
 
-/// A catalogue, indexed to find products by the words on their packs. It is slow to build, so reuse it.
+/// A catalogue, indexed to find products by the words on their packs. It is slow to build, and quick to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Index {
-    catalogue: Catalogue,
-    dictionary: Dictionary,
-    marks: Vec<Mark>,
+    catalogue: Arc<Catalogue>,
+    dictionary: Arc<Dictionary>,
+    marks: Arc<Vec<Mark>>,
     /// Sorted by mark, then by [`Title::words`].
-    titles: Vec<Title>,
+    titles: Arc<Vec<Title>>,
     /// For each term: indexes of the identifying phrases (`marks`) in which it is the rarest term.
-    marks_with: Lists,
+    marks_with: Arc<Lists>,
     /// For each term: indexes of the titles that contain it outside their identifying phrase (`Mark`).
-    titles_with: Lists,
+    titles_with: Arc<Lists>,
     /// The numbers under the barcodes, each with its index into [`Catalogue::products`]. Sorted.
-    barcodes: Vec<(u64, u32)>,
+    barcodes: Arc<Vec<(u64, u32)>>,
     /// For each category: indexes into [`Catalogue::products`].
-    categories: BTreeMap<String, Vec<u32>>,
+    categories: Arc<BTreeMap<String, Vec<u32>>>,
     /// How many products have a picture.
     pub(crate) pictured: usize,
-    kin: kin::Kin,
+    kin: Arc<kin::Kin>,
+    siblings: siblings::Siblings,
 }
 
 /// A phrase that identifies products by itself: a brand, an alias, or the name of a product without a brand.
@@ -118,20 +121,21 @@ impl Index {
         }
         barcodes.sort_unstable();
         Index {
-            kin: kin::Kin::of(&catalogue),
-            barcodes,
-            categories,
+            kin: kin::Kin::of(&catalogue).into(),
+            siblings: Default::default(),
+            barcodes: barcodes.into(),
+            categories: categories.into(),
             pictured: catalogue
                 .products
                 .iter()
                 .filter(|one| !one.pictures.is_empty())
                 .count(),
-            catalogue,
-            dictionary,
-            marks,
-            titles,
-            marks_with,
-            titles_with,
+            catalogue: catalogue.into(),
+            dictionary: dictionary.into(),
+            marks: marks.into(),
+            titles: titles.into(),
+            marks_with: marks_with.into(),
+            titles_with: titles_with.into(),
         }
     }
 

@@ -30,14 +30,14 @@ pub struct Label {
     pub print: Option<Print>,
     pub spot: Rect,
     pub area: Area,
-    /// The height of the print in pixels.
-    height: f64,
+    /// The height of the print in pixels; `None`: the recogniser has read the price itself.
+    height: Option<f64>,
 }
 
 impl Label {
     /// True if the print is so small that the reader mixes up digits.
     pub fn is_faint(&self) -> bool {
-        self.height < CLEAR_HEIGHT
+        self.height.is_some_and(|height| height < CLEAR_HEIGHT)
     }
 
     /// The tag of a price that was read where no detector has found a tag.
@@ -47,13 +47,25 @@ impl Label {
             print: Some(print).filter(|_| !text.is_cut),
             spot: text.spot,
             area: text.area,
-            height: text.spot.height(),
+            height: Some(text.spot.height()),
         }
     }
 
     /// Reads a tag that a detector has found. Its price is the number in the largest print.
     pub fn in_box(tag: &Thing<'_>) -> Label {
         let (mut numbers, others) = prints(tag.texts.clone());
+        if let Some(price) = &tag.object.tag_price {
+            let offer = numbers
+                .iter()
+                .map(|(print, _)| *print)
+                .find(|print| *print == Print::Offer);
+            return Label {
+                print: offer.or(Print::of_tag(price)).filter(|_| !tag.is_cut),
+                spot: tag.spot,
+                area: tag.object.area,
+                height: None,
+            };
+        }
         numbers.retain(|(_, number)| !others.iter().any(|other| marks_unit_price(other, number)));
         numbers.sort_by(|one, other| other.1.spot.height().total_cmp(&one.1.spot.height()));
         let price = numbers.first().filter(|(print, text)| {
@@ -73,7 +85,7 @@ impl Label {
             print: price.map(|(print, _)| *print),
             spot: tag.spot,
             area: tag.object.area,
-            height: price.map_or(0.0, |(_, text)| text.spot.height()),
+            height: Some(price.map_or(0.0, |(_, text)| text.spot.height())),
         }
     }
 }
@@ -81,9 +93,12 @@ impl Label {
 /// Forgets the prices that fill much less of their tag than those of the photo's other tags. There the reader has
 /// missed the price, and has found an old price or a unit price.
 pub fn forget_small_prints(tags: &mut [Label]) {
-    let part = |tag: &Label| tag.height / tag.spot.height().max(1.0);
-    let usual = median(tags.iter().filter(|tag| tag.print.is_some()).map(part)).unwrap_or(0.0);
-    for tag in tags.iter_mut().filter(|tag| part(tag) < SMALL_PRINT * usual) {
+    let part = |tag: &Label| Some(tag.height? / tag.spot.height().max(1.0));
+    let usual = median(tags.iter().filter(|tag| tag.print.is_some()).filter_map(part)).unwrap_or(0.0);
+    for tag in tags
+        .iter_mut()
+        .filter(|tag| part(tag).is_some_and(|part| part < SMALL_PRINT * usual))
+    {
         tag.print = None;
     }
 }

@@ -1,10 +1,11 @@
 //! Decides what bare digits on a price tag mean: `199` is 1.99 with raised cents, and 199 in yen. Start with
 //! [`Notation::of`].
 
+use super::median;
 use super::print::Print;
 use super::scene::Scene;
 use crate::catalogue::{PriceRule, Scope, Store};
-use crate::price::Price;
+use crate::price::{Price, Reading};
 
 /// How many rules of each scope of the price list are looked at.
 const RULES_MAX: usize = 200;
@@ -20,11 +21,14 @@ const BARE_FOR_SIGN: usize = 8;
 /// Whole prices need this many signs, and as many more for each sign of cents: a lost point also leaves bare digits.
 const WHOLE_FOR_CENTS: usize = 3;
 
+/// Bare digits give a price only if that is within these multiples of the usual one.
+const BARE_RANGE: std::ops::Range<f64> = 0.2..5.0;
+
 /// How a store writes prices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Notation {
-    /// The last two digits are cents.
-    Cents,
+    /// Prices have cents, and are usually about this high.
+    Cents(Option<Price>),
     Whole,
     /// Bare digits are not taken as a price.
     #[default]
@@ -59,22 +63,28 @@ impl Notation {
         Some(if is_whole {
             Notation::Whole
         } else {
-            Notation::Cents
+            Notation::cents(rules.iter().map(|rule| rule.price))
         })
+    }
+
+    fn cents(prices: impl Iterator<Item = Price>) -> Notation {
+        Notation::Cents(median(prices.map(Price::number)).and_then(Price::from_number))
     }
 
     fn of_tags<'a>(scenes: impl Iterator<Item = &'a Scene<'a>>) -> Notation {
         let (mut cents, mut whole, mut bare) = (0, 0, 0);
+        let mut prices = Vec::new();
         for scene in scenes {
             for print in scene.tags.iter().filter_map(|tag| tag.print) {
+                if let Print::Price(price) | Print::Raised(price) = print {
+                    prices.push(price);
+                }
                 match print {
                     Print::Price(price) => cents += usize::from(!price.0.is_multiple_of(100)),
-                    Print::Raised(_) => cents += 1,
-                    // Whole numbers have two digits more often than a reader loses all but the cents.
-                    Print::Digits(10..100) => (whole, bare) = (whole + 1, bare + 1),
-                    Print::Digits(100..) => {
-                        (whole, bare) = (whole + usize::from(scene.parts_cents), bare + 1)
-                    }
+                    Print::Raised(_) | Print::CentsUnread(_) => cents += 1,
+                    Print::Whole(_) => whole += 1,
+                    // Bare digits prove nothing: a reader of text often loses small cents.
+                    Print::Digits(10..) => bare += 1,
                     Print::Digits(_) | Print::Offer | Print::Thousands(_) => {}
                 }
             }
@@ -87,21 +97,32 @@ impl Notation {
         if shows(whole) && whole >= WHOLE_FOR_CENTS * (cents + 1) {
             Notation::Whole
         } else if shows(cents) && cents >= whole {
-            Notation::Cents
+            Notation::cents(prices.into_iter())
         } else {
             Notation::Unknown
         }
     }
 
     /// The price of one pack that a print gives.
-    pub fn price(self, print: Option<Print>) -> Option<Price> {
+    pub fn price(self, print: Option<Print>) -> Option<Reading> {
         match (print?, self) {
-            (Print::Price(price), _) | (Print::Raised(price), Notation::Cents | Notation::Unknown) => {
-                Some(price)
+            (Print::Price(price), _) | (Print::Raised(price), Notation::Cents(_) | Notation::Unknown) => {
+                Some(price.into())
             }
-            (Print::Digits(digits @ 100..), Notation::Cents) => Some(Price(digits)),
-            (Print::Digits(digits @ 10..) | Print::Thousands(digits), Notation::Whole) => {
-                Some(Price(100 * digits))
+            (
+                Print::Digits(whole @ 10..) | Print::Thousands(whole) | Print::Whole(whole),
+                Notation::Whole,
+            ) => Some(Price(100 * whole).into()),
+            (Print::Whole(whole) | Print::CentsUnread(whole), _) => Some(Reading::of_whole(whole)),
+            // `369` may be 3.69, or 36.90 without its last digit. `36` may be a whole part, or cents.
+            (Print::Digits(digits @ 10..), Notation::Cents(usual)) => {
+                let reading = if digits < 100 {
+                    Reading::of_whole(digits)
+                } else {
+                    Price(digits).into()
+                };
+                let is_usual = |usual: Price| BARE_RANGE.contains(&(reading.number() / usual.number()));
+                usual.map_or(digits >= 100, is_usual).then_some(reading)
             }
             _ => None,
         }

@@ -30,9 +30,22 @@ pub enum Print {
     Digits(u32),
     /// `1,280`: a whole price, or a number with three decimals.
     Thousands(u32),
+    /// A number that surely is a whole part, and has no cents behind it.
+    Whole(u32),
+    /// A whole part with cents that are unread.
+    CentsUnread(u32),
 }
 
 impl Print {
+    /// Reads an [`Object::tag_price`](crate::seen::Object::tag_price).
+    pub fn of_tag(price: &str) -> Option<Print> {
+        match price.split_once('.') {
+            None => integer(price).map(Print::Whole),
+            Some((whole, "??")) => integer(whole).map(Print::CentsUnread),
+            Some(_) => decimal(price).map(Print::Price),
+        }
+    }
+
     /// Reads a line of text; `None` if it is neither a price nor an offer. Numbers with a unit, such as `0,75 l`, are
     /// neither.
     pub fn of(text: &str) -> Option<Print> {

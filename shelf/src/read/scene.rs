@@ -33,8 +33,6 @@ pub struct Scene<'a> {
     pub tilt: Tilt,
     /// The photo's left and right side. The right one is infinite if the photo's width is not known.
     pub sides: (f64, f64),
-    /// True if the recogniser puts a space before cents that are printed smaller, as `shelf` does.
-    pub parts_cents: bool,
     /// The edges that the words outside of boxes show.
     pub edges: Edges,
     /// First the tags that a detector has found.
@@ -83,7 +81,6 @@ impl<'a> Scene<'a> {
         let mut scene = Scene {
             tilt,
             sides: (0.0, width),
-            parts_cents: seen.compares_packs(),
             ..Scene::default()
         };
         // Sort, so that the order in which things were recorded decides nothing.

@@ -158,12 +158,7 @@ fn add(shelf: &mut Shelf, number: u32, row: &Row<'_>, scene: &Scene<'_>, notatio
             ..Facing::default()
         }
     };
-    let label = |label: &Label| Tag {
-        price: notation.price(label.print),
-        area: label.area,
-        row: number,
-        duplicate_of: None,
-    };
+    let label = |label: &Label| Tag::new(notation.price(label.print), label.area, number);
     shelf.cut.facings.extend(row.cut_packs.iter().map(|pack| Part {
         facing: facing(pack),
         words: pack.words.iter().map(|word| word.term.text.clone()).collect(),

@@ -8,7 +8,7 @@ use crate::visit::{Answer, Verdict};
 
 use super::rules::Rules;
 use super::scene::Scene;
-use super::{Action, PriceCheck, Region, Task, products};
+use super::{Action, GapTask, PriceCheck, Region, Task, products};
 
 /// An action without its text and priority.
 pub struct Draft {
@@ -30,6 +30,16 @@ impl Draft {
             spot: area.map(|area| (place.photo, area)),
             to: None,
         }
+    }
+
+    /// True if it already tells the rep what to put into this gap.
+    pub fn fills(&self, gap: &GapTask) -> bool {
+        let is_likeliest = gap
+            .proposals
+            .first()
+            .is_some_and(|proposal| proposal.sku == self.sku);
+        matches!(self.task, Task::Refill | Task::MoreFacings { .. })
+            && (is_likeliest || self.spot == Some((gap.region.photo, gap.region.area)))
     }
 
     /// The action's id. It depends only on the problem, not on photos, so that answers stay with the action when more
@@ -82,13 +92,17 @@ pub fn actions(
     catalogue: &Catalogue,
     rules: &Rules,
     answers: &[Answer],
+    gaps: &[GapTask],
     texts: &Texts,
 ) -> Vec<Action> {
     let write = |draft: Draft| {
         let product = catalogue.product(&draft.sku);
         let name = product.map_or(draft.sku.as_str(), products::name);
         let id = draft.id();
-        let answer = answer_to(&id, answers);
+        let gap = gaps
+            .iter()
+            .find(|gap| draft.task == Task::Refill && gap.confirmed() == Some(&draft.sku));
+        let answer = answer_to(&id, answers).or_else(|| gap?.answer.clone());
         let verdict = answer_rank(answer.as_ref());
         let is_other = product.is_none_or(|product| !product.own);
         let rank = (
@@ -149,6 +163,7 @@ pub fn corrections(checks: &[PriceCheck]) -> impl Iterator<Item = Draft> {
         Some(Draft {
             task: Task::CorrectPrice {
                 seen: check.seen,
+                cents_unread: check.cents_unread,
                 agreed: check.agreed?,
             },
             sku: check.sku.clone(),

@@ -28,6 +28,7 @@ impl Report {
         for request in &mut self.requests {
             note(&request.id, &mut request.answer);
         }
+        self.gaps.iter_mut().for_each(|gap| gap.note(answers));
         self.actions
             .sort_by_key(|action| answer_rank(action.answer.as_ref()));
         for (priority, action) in (1..).zip(&mut self.actions) {
@@ -37,9 +38,10 @@ impl Report {
         self.retakes.sort_by_key(|retake| retake.answer.is_some());
     }
 
-    /// True if an action, a retake, a request or a question of the report has this id.
+    /// True if an action, a gap, a retake, a request or a question of the report has this id.
     pub fn asks(&self, id: &str) -> bool {
         self.actions.iter().any(|one| one.id == id)
+            || self.gaps.iter().any(|gap| gap.asks(id))
             || self.retakes.iter().any(|one| one.id == id)
             || self.requests.iter().any(|request| request.id == id)
             || self.questions.iter().any(|one| one.id == id)
@@ -71,6 +73,9 @@ impl Report {
         }
         for question in &mut self.questions {
             question.text = (texts.question)(&question.name, question.family.is_some());
+        }
+        for gap in &mut self.gaps {
+            texts.gap.clone_into(&mut gap.text);
         }
         for request in &mut self.requests {
             request.text = (texts.request)(&request.subject);

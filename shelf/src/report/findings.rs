@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::catalogue::{self, Catalogue};
 use crate::shelf::{ItemRef, Shelf};
-use crate::visit::{Outcome, Photo, SceneKind, Visit};
+use crate::visit::{Outcome, Photo, Visit};
 
 use super::actions::{actions, corrections};
 use super::corrections::{apply, recall};
@@ -15,14 +15,15 @@ use super::moves::moves;
 use super::packs::{self, ListedPack};
 use super::panorama::Panoramas;
 use super::planogram::{Fit, is_upside_down};
+use super::proposals::Proposer;
 use super::recognition::Recognition;
 use super::rules::Rules;
 use super::scene::Scene;
 use super::stock::Check;
 use super::unknown::Unknown;
 use super::{
-    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Sections, Store, Warning, displays,
-    prices, products, questions, retakes, shares, stands, warnings,
+    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Sections, Store, Warning,
+    calibration, close_ups, displays, gaps, prices, products, questions, retakes, shares, stands, warnings,
 };
 
 impl Report {
@@ -47,6 +48,8 @@ impl Report {
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
         Likeness::weigh(photos, &mut shelves, basis.index, &listed, &visit.last);
+        calibration::allow_for_lookalikes(photos, &mut shelves, basis.index, visit);
+        close_ups::trim(photos, &mut shelves, visit);
         let recognition = Recognition::new(photos, &shelves, visit);
         recognition.withhold(&mut shelves);
         let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
@@ -60,6 +63,7 @@ impl Report {
             warnings.insert(0, Warning::new(Problem::Partial, texts));
         }
         let list = list.map(|list| (list, shelves.clone()));
+        calibration::follow_review(&mut shelves, &visit.reviewed);
         recall(&visit.lessons, photos, &mut shelves, basis.index);
         // An answer names a place by its number, so corrections must not change the places of a revision.
         let uncorrected = (!visit.corrections.is_empty()).then(|| Likeness::new(&shelves, basis.index));
@@ -90,7 +94,15 @@ impl Report {
 
         let (sections, mut requests) = Sections::new(&scene, photos, &overlaps, visit, texts);
         let unknown = Unknown::all(&scene, &rules);
+        let mut gaps = gaps::tasks(
+            &scene,
+            &Proposer::new(&scene, &rules, &store, visit),
+            photos,
+            visit,
+            texts,
+        );
         let check = Check {
+            gaps: &gaps,
             scene: &scene,
             rules: &rules,
             fits: &fits,
@@ -104,14 +116,14 @@ impl Report {
         let mut moves = moves(&fits, &in_place, &scene, &unknown);
         moves.retain(|one| {
             one.spot
-                .is_none_or(|(at, _)| visit.scene_of(photos[at as usize]) != SceneKind::Display)
+                .is_none_or(|(at, _)| visit.scene_of(photos[at as usize]).is_shelf())
         });
         let (prices, prices_not_checked) = prices::checks(&scene, photos, &rules, &moves);
         let planograms: Vec<_> = fits.iter().map(|fit| fit.check(&scene)).collect();
         let is_compared = |name: &&String| planograms.iter().any(|check| check.planogram == **name);
         let on_shelves = scene
             .counted()
-            .filter(|pack| visit.scene_of(photos[pack.at.photo as usize]) != SceneKind::Display);
+            .filter(|pack| visit.scene_of(photos[pack.at.photo as usize]).is_shelf());
         let mut shares = shares::shares(&scene, on_shelves, &overlaps);
         // A part of a shelf neither reaches nor misses a target.
         shares
@@ -137,6 +149,7 @@ impl Report {
             drafts.extend(moves);
         }
         drafts.retain(|draft| !stock.open.contains(draft.sku.as_str()));
+        gaps.retain(|gap| gap.answer.is_some() || !drafts.iter().any(|draft| draft.fills(gap)));
         let mut report = Report {
             format: FORMAT,
             language: basis.language,
@@ -153,10 +166,13 @@ impl Report {
             complete,
             all_checked: false,
             photos: counts,
-            actions: actions(drafts, catalogue, &rules, &visit.answers, texts),
+            actions: actions(drafts, catalogue, &rules, &visit.answers, &gaps, texts),
+            gaps,
             questions: questions::questions(
                 &stock.asked,
                 uncorrected.as_ref().unwrap_or(&likeness),
+                basis.index,
+                &rules,
                 &visit.answers,
                 texts,
             ),

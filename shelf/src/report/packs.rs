@@ -96,6 +96,7 @@ pub(super) fn list(
             counted_as: facing.duplicate_of.unwrap_or(pack.at),
             is_counted: pack.counts(),
             in_shares: pack.counts()
+                && kind != SceneKind::Other
                 && facing.counts_in_shares()
                 && shares.iter().any(|share| share.category == category),
             category: category.to_owned(),

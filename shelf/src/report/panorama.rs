@@ -61,6 +61,7 @@ impl Panoramas {
             places: vec![None; photos.len()],
         };
         let mut groups = placement::joined(shelves);
+        groups.retain(|tiles| visit.scene_of(photos[tiles[0].photo]) != SceneKind::Other);
         let taken = |tile: &Tile| (photos[tile.photo].job, photos[tile.photo].task);
         groups.sort_by_cached_key(|tiles| tiles.iter().map(taken).min());
         for tiles in groups {

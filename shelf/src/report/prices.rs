@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::geometry::Area;
-use crate::price::Price;
+use crate::price::Reading;
 use crate::shelf::{ItemRef, Shelf, Tag};
 use crate::visit::Photo;
 
@@ -17,11 +17,11 @@ use super::{PriceCheck, PriceNotChecked, Region, WhyNoPrice};
 const FACTOR: u32 = 3;
 
 /// A price that was read on a photo.
-struct Reading<'a> {
+struct ReadTag<'a> {
     photo: u32,
     row: u32,
     area: Area,
-    seen: Price,
+    seen: Reading,
     sku: &'a str,
     /// Whether this is the agreed price; `None`: no price was agreed.
     ok: Option<bool>,
@@ -59,18 +59,19 @@ pub fn checks(
             .map_or_else(String::new, |product| product.name.clone())
     };
     let (mut checks, mut not_checked) = (Vec::new(), Vec::new());
-    let mut skip = |sku, seen, why, photo, area| {
+    let mut skip = |sku, seen: Option<Reading>, why, photo, area| {
         not_checked.extend(rules.price(sku).map(|agreed| PriceNotChecked {
             sku: sku.to_owned(),
             name: name(sku),
             agreed,
-            seen,
+            seen: seen.map(|seen| seen.price),
+            cents_unread: seen.is_some_and(|seen| seen.cents_unread),
             why,
             region: Region { photo, area },
         }));
     };
     for reading in readings.values() {
-        let Reading {
+        let ReadTag {
             photo,
             row,
             area,
@@ -83,15 +84,18 @@ pub fn checks(
         // A wrong price is probably on another product's tag if the same row has a tag with the right price, or if the
         // product is misplaced.
         let of_another = is_doubtful || right.contains(&(photo, row, sku)) || misplaced.contains(sku);
-        let is_far = agreed.is_some_and(|agreed| agreed.max(seen).0 / FACTOR > agreed.min(seen).0);
-        let offer = ok == Some(false) && Some(seen) < agreed && is_offer(photos, photo, area);
+        let is_far =
+            agreed.is_some_and(|agreed| agreed.max(seen.price).0 / FACTOR > agreed.min(seen.price).0);
+        let offer = ok == Some(false) && Some(seen.price) < agreed && is_offer(photos, photo, area);
         match ok {
             Some(false) if of_another => skip(sku, Some(seen), WhyNoPrice::OtherProduct, photo, area),
             Some(false) if is_far => skip(sku, Some(seen), WhyNoPrice::FarFromAgreed, photo, area),
+            Some(true) if seen.cents_unread => skip(sku, Some(seen), WhyNoPrice::NotRead, photo, area),
             _ => checks.push(PriceCheck {
                 sku: sku.to_owned(),
                 name: name(sku),
-                seen,
+                seen: seen.price,
+                cents_unread: seen.cents_unread,
                 agreed,
                 ok: ok.filter(|_| !offer),
                 offer,
@@ -109,18 +113,18 @@ pub fn checks(
     (checks, not_checked)
 }
 
-/// One price reading for each physical tag. If photos show the same tag with different prices, one was misread. The
+/// One price reading for each physical tag. If photos show the same tag with different cents, one was misread. The
 /// agreed price then wins, because a misreading hardly ever gives exactly that price.
-fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<ItemRef, Reading<'a>> {
-    let mut readings: BTreeMap<ItemRef, Reading> = BTreeMap::new();
+fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<ItemRef, ReadTag<'a>> {
+    let mut readings: BTreeMap<ItemRef, ReadTag> = BTreeMap::new();
     for (place, tag) in tags(scene.shelves) {
-        let Some(seen) = tag.price else { continue };
+        let Some(seen) = tag.reading() else { continue };
         let Some(sku) = owner(scene, place, |sku| rules.agrees(sku, seen)) else {
             continue;
         };
         let is_above = |pack: &&Pack| pack.facing.tag == Some(place.index) && pack.sku == Some(sku);
         let mut above = scene.packs[place.photo as usize].iter().filter(is_above);
-        let reading = Reading {
+        let reading = ReadTag {
             photo: place.photo,
             row: tag.row,
             area: tag.area,
@@ -130,7 +134,13 @@ fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<ItemRef, Reading<'
             is_doubtful: above.all(|pack| scene.is_doubtful(pack)),
         };
         let counted = tag.duplicate_of.unwrap_or(place);
-        let rank = |reading: &Reading| (reading.ok == Some(true), reading.photo == counted.photo);
+        let rank = |reading: &ReadTag| {
+            (
+                !reading.seen.cents_unread,
+                reading.ok == Some(true),
+                reading.photo == counted.photo,
+            )
+        };
         match readings.get_mut(&counted) {
             Some(best) if rank(best) >= rank(&reading) => {}
             Some(best) => *best = reading,

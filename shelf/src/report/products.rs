@@ -34,6 +34,13 @@ pub fn mentioned(report: &Report, catalogue: &Catalogue) -> Vec<ProductCard> {
     let mut skus: BTreeSet<&String> = facings.flat_map(|facing| &facing.sku).collect();
     skus.extend(report.actions.iter().map(|action| &action.sku));
     skus.extend(report.questions.iter().map(|question| &question.sku));
+    skus.extend(
+        report
+            .gaps
+            .iter()
+            .flat_map(|gap| &gap.proposals)
+            .map(|proposal| &proposal.sku),
+    );
     let card = |product: &Product| ProductCard {
         sku: product.sku.clone(),
         name: name(product).to_owned(),

@@ -11,12 +11,16 @@ use crate::read::{Index, letters};
 use crate::shelf::{ItemRef, Shelf};
 use crate::visit::{Answer, Confirmed, Photo, Verdict, Visit};
 
-use super::actions::{answer_to, missing_id};
+use super::actions::{answer_to, missing_id, must_stock_rank};
 use super::likeness::Likeness;
+use super::rules::Rules;
 use super::{Report, products};
 
 /// Maximum number of open questions in a report. Each answer makes room for the next.
 pub const QUESTIONS_MAX: usize = 50;
+
+/// The rep is shown this many questions first. Those about one family count as one.
+const FIRST_MAX: usize = 5;
 
 /// How the id of each question begins. The product's SKU follows.
 const ID_START: &str = "here:";
@@ -32,6 +36,12 @@ pub struct Question {
     /// The product's family, if that was seen. The question is then which size it is, and `name` has the size.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub family: Option<String>,
+    /// Set if several products of its family are asked about: the family's name. Show these as one question.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub asked_as: Option<String>,
+    /// True if it is not among the five most valuable. Show it only on request.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub later: bool,
     /// The whole question, in the report's language.
     pub text: String,
     /// The packs that may be this product, the likeliest first. Empty: no pack looks like it.
@@ -162,10 +172,32 @@ pub fn answer_about<'a>(sku: &str, answers: &'a [Answer]) -> Option<&'a Answer> 
 pub fn questions(
     asked: &[&Product],
     likeness: &Likeness,
+    index: &Index,
+    rules: &Rules,
     answers: &[Answer],
     texts: &Texts,
 ) -> Vec<Question> {
-    let write = |product: &&Product| {
+    // An answer is worth most if the product is important, and if it is likely to be missing: only a `no` gives a task.
+    let mut asked = asked.to_vec();
+    asked.sort_by_key(|product| {
+        (
+            must_stock_rank(&product.sku, rules),
+            !product.own,
+            likeness.best(&product.sku),
+            &product.sku,
+        )
+    });
+    let mut families: Vec<Vec<&Product>> = Vec::new();
+    for product in asked {
+        match families
+            .iter_mut()
+            .find(|family| index.family(&family[0].sku) == index.family(&product.sku))
+        {
+            Some(family) => family.push(product),
+            None => families.push(vec![product]),
+        }
+    }
+    let write = |(rank, product): (usize, &&Product)| {
         let (mut name, family) = (products::name(product).to_owned(), likeness.family(&product.sku));
         if family.is_some() && !letters(&name).contains(&letters(&product.size)) {
             name = format!("{name} {}", product.size);
@@ -176,11 +208,20 @@ pub fn questions(
             text: (texts.question)(&name, family.is_some()),
             name,
             family,
+            asked_as: index
+                .family(&product.sku)
+                .filter(|_| families[rank].len() > 1)
+                .map(str::to_owned),
+            later: rank >= FIRST_MAX,
             places: likeness.places(&product.sku),
             answer: answer_about(&product.sku, answers).map(Answer::shown),
         }
     };
-    let mut questions: Vec<Question> = asked.iter().map(write).collect();
+    let ranked = families
+        .iter()
+        .enumerate()
+        .flat_map(|(rank, family)| family.iter().map(move |product| (rank, product)));
+    let mut questions: Vec<Question> = ranked.map(write).collect();
     questions.sort_by_key(|question| question.answer.is_some());
     questions
 }

@@ -1,7 +1,7 @@
 //! Judges how well the packs on each photo were recognised. Start with [`Recognition::new`].
 
 use crate::shelf::{Facing, Fault, Shelf};
-use crate::visit::{Outcome, Photo, SceneKind, Visit};
+use crate::visit::{Outcome, Photo, Visit};
 
 /// A visit needs a product or brand for at least this percentage of its facings. The bound is low, because a catalogue
 /// may have only the customer's own products.
@@ -64,11 +64,10 @@ impl Recognition {
     pub fn new(photos: &[&Photo], shelves: &[Option<Shelf>], visit: &Visit) -> Recognition {
         let methods: Vec<_> = photos.iter().map(|photo| Method::of(photo)).collect();
         // A poster or a competitor's stand says nothing about how well the shelves were recognised.
-        let shelves = shelves.iter().zip(photos).map(|(shelf, photo)| {
-            shelf
-                .as_ref()
-                .filter(|_| visit.scene_of(photo) != SceneKind::Display)
-        });
+        let shelves = shelves
+            .iter()
+            .zip(photos)
+            .map(|(shelf, photo)| shelf.as_ref().filter(|_| visit.scene_of(photo).is_shelf()));
         let facings = shelves.clone().flatten().flat_map(|shelf| &shelf.facings);
         let has_pictures = methods.contains(&Some(Method::Pictures));
         let least = if has_pictures {
@@ -112,11 +111,16 @@ impl Recognition {
     }
 
     /// Removes from poor photos what follows from the packs that were found. A place without a found pack is no gap
-    /// there, and the rows are too uncertain to call one cut off.
+    /// there, and the rows are too uncertain to call one cut off. Gaps that the recogniser has seen itself stay.
     pub fn withhold(&self, shelves: &mut [Option<Shelf>]) {
         for photo in &self.poor {
             if let Some(shelf) = &mut shelves[*photo as usize] {
-                shelf.gaps.clear();
+                if matches!(
+                    self.methods[*photo as usize],
+                    Some(Method::Words | Method::Detector)
+                ) {
+                    shelf.gaps.clear();
+                }
                 shelf.faults.retain(|fault| *fault != Fault::Cropped);
             }
         }
@@ -142,7 +146,7 @@ fn is_settled(facing: &Facing, shelf: &Shelf, method: Method) -> bool {
 
 fn has_price(facing: &Facing, shelf: &Shelf) -> bool {
     let tag = facing.tag.and_then(|tag| shelf.tags.get(tag as usize));
-    tag.is_some_and(|tag| tag.price.is_some())
+    tag.is_some_and(|tag| tag.reading().is_some())
 }
 
 /// True if words alone have found nearly all packs. Nothing counts those that they missed. But where even the small

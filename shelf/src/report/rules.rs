@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::civil::Date;
 
 use crate::catalogue::{Catalogue, DisplayRule, MustStock, Period, PriceRule, Scope, Store};
-use crate::price::Price;
+use crate::price::{Price, Reading};
 use crate::shelf::Display;
 
 /// What must be in the store, what it should cost, and how many displays were agreed. If several rules apply to a
@@ -106,10 +106,10 @@ impl<'a> Rules<'a> {
         skus.filter(move |sku| self.agrees(sku, price) == Some(true))
     }
 
-    /// Whether a price is the agreed one, within its tolerance; `None`: no price was agreed.
-    pub fn agrees(&self, sku: &str, price: Price) -> Option<bool> {
+    /// Whether a price can be the agreed one, within its tolerance; `None`: no price was agreed.
+    pub fn agrees(&self, sku: &str, read: impl Into<Reading>) -> Option<bool> {
         let rule = self.prices.get(sku)?;
-        Some(rule.price.0.abs_diff(price.0) <= rule.tolerance.0)
+        Some(read.into().distance(rule.price) <= rule.tolerance)
     }
 }
 

@@ -133,7 +133,10 @@ impl Sections {
         left_out.retain(|one| (visit.day - one.day).get_days() <= KNOWN_DAYS_MAX);
         let photo = |pack: &Pack| photos[pack.at.photo as usize];
         let mut all: BTreeMap<(&str, SceneKind), Vec<&Pack>> = BTreeMap::new();
-        for pack in scene.counted() {
+        for pack in scene
+            .counted()
+            .filter(|pack| visit.scene_of(photo(pack)) != Other)
+        {
             let key = (pack.category.unwrap_or_default(), visit.scene_of(photo(pack)));
             all.entry(key).or_default().push(pack);
         }

@@ -18,7 +18,7 @@ use super::rules::Rules;
 use super::scene::Scene;
 use super::unknown::{SURE, Unknown};
 use super::vacancy::{self, Missing, Vacant};
-use super::{Cause, MustStockCounts, NotChecked, Task, WhyNotChecked};
+use super::{Cause, GapTask, MustStockCounts, NotChecked, Task, WhyNotChecked};
 use crate::naming::verdict::NEAR;
 
 /// If this percentage of a shelf's packs is surely named, a product that none of them comes near is missing.
@@ -48,6 +48,7 @@ pub struct Check<'c, 'a> {
     pub coverage: &'c Coverage<'c>,
     pub unknown: &'c [Unknown<'c>],
     pub likeness: &'c Likeness,
+    pub gaps: &'c [GapTask],
     pub photos: &'c [&'c Photo],
     pub visit: &'c Visit,
 }
@@ -85,8 +86,12 @@ impl<'a> Check<'_, 'a> {
         let vacant = vacancy::find(&unseen, self.scene, self.rules);
         for (missing, vacant) in unseen.into_iter().zip(vacant) {
             let product = missing.product;
+            let gap = self.gaps.iter().find(|gap| gap.confirmed() == Some(&product.sku));
+            let vacant = gap.map(|gap| Vacant::confirmed(gap.region)).or(vacant);
             let finding = if self.verdict(product).is_some() {
                 stock.asked.push(product);
+                Finding::Missing
+            } else if gap.is_some() {
                 Finding::Missing
             } else {
                 self.finding(&missing, vacant.as_ref())

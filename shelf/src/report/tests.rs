@@ -12,6 +12,7 @@ use super::*;
 mod corrections;
 mod displays;
 mod extent;
+mod gaps;
 mod honest;
 mod names;
 mod questions;

@@ -91,6 +91,9 @@ pub struct PriceNotChecked {
     pub agreed: Price,
     /// The price on the tag; `None`: none was read.
     pub seen: Option<Price>,
+    /// True if `seen` is only the price's whole part.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub cents_unread: bool,
     pub why: WhyNoPrice,
     /// The tag, or the product's pack if no tag was read.
     #[serde(flatten)]
@@ -105,7 +108,7 @@ pub enum WhyNoPrice {
     FarFromAgreed,
     /// The tag may be for another product.
     OtherProduct,
-    /// No tag with a readable price was found for the product.
+    /// No tag with a readable price was found for the product, or only its whole part was read and agrees.
     NotRead,
 }
 
@@ -170,6 +173,7 @@ impl Report {
             && self.warnings.is_empty()
             && self.questions.iter().all(|question| question.answer.is_some())
             && self.retakes.iter().all(|retake| retake.answer.is_some())
+            && !self.has_open_gaps()
             && !self.sections.has_part()
             && self.not_checked.is_empty()
             && self.prices_not_checked.is_empty()

@@ -8,12 +8,12 @@ use crate::geometry::Area;
 use crate::price::Price;
 use crate::shelf::Shelf;
 
-use super::Task;
 use super::actions::Draft;
 use super::layout::Spot;
 use super::planogram::Span;
 use super::rules::Rules;
 use super::scene::{Pack, Scene};
+use super::{Region, Task};
 
 /// A must-stock product that was not seen.
 pub struct Missing<'a> {
@@ -32,6 +32,18 @@ pub struct Vacant {
     /// True if a planogram, or both price and brand, say that the place is this product's. That is evidence for its
     /// absence. Less only says where to put it.
     pub is_its_own: bool,
+}
+
+impl Vacant {
+    /// A gap of which the rep has said whose it is.
+    pub fn confirmed(Region { photo, area }: Region) -> Vacant {
+        Vacant {
+            photo,
+            area,
+            is_gap: true,
+            is_its_own: true,
+        }
+    }
 }
 
 /// The empty place of a product: a gap, or only its price tag.
@@ -204,7 +216,7 @@ impl Vacancy<'_> {
 }
 
 /// The facings to the left and right of a place on a row.
-fn beside<'a>(packs: &'a [Pack<'a>], row: u32, area: Area) -> [Option<&'a Pack<'a>>; 2] {
+pub fn beside<'a>(packs: &'a [Pack<'a>], row: u32, area: Area) -> [Option<&'a Pack<'a>>; 2] {
     let x = |pack: &&Pack| pack.facing.area.centre().0;
     let row = packs.iter().filter(|pack| pack.facing.row == row);
     let (left, right): (Vec<_>, Vec<_>) = row.partition(|pack| x(pack) < area.centre().0);

@@ -23,7 +23,7 @@ pub struct Warning {
 #[serde(tag = "problem", rename_all = "kebab-case")]
 pub enum Problem {
     /// Too few packs were recognised on these photos, which are indexes into
-    /// [`Report::shelves`](super::Report::shelves). They give no shares, gaps or score. `named` of the `found` facings
+    /// [`Report::shelves`](super::Report::shelves). They give no shares or score. `named` of the `found` facings
     /// on them have a product or a brand.
     TooFewRecognised {
         photos: Vec<u32>,

@@ -44,7 +44,7 @@ pub struct App<'a> {
 }
 
 /// Runs a call on a server, until that dies or the caller's time limit expires.
-async fn on<T>(
+pub async fn on<T>(
     server: Option<Server>,
     call: impl AsyncFnOnce(&ShelfService) -> Result<T, ApiError>,
 ) -> Result<T, ApiError> {

@@ -10,7 +10,7 @@ use rebound_shelf_service::shelf::Shelf;
 use rebound_tls::Role;
 use serde_json::json;
 
-use crate::app::{App, call};
+use crate::app::{App, call, on};
 use crate::cluster::{Cluster, Setup};
 use crate::shop::{self, TENANTS};
 use crate::world::{DAY, MINUTE, pass, simulate, wait};
@@ -261,5 +261,71 @@ fn an_undo_restores_an_answer_and_its_picture_although_the_leader_dies_after_eac
             }
         }
         panic!("a correction and its undo take too many steps");
+    });
+}
+
+#[test]
+fn the_next_leader_finishes_a_correction_that_nobody_repeats() {
+    simulate(1, async {
+        let cluster = Cluster::start(Setup::THREE).await;
+        let app = App::office(&cluster, TENANTS[0]);
+        app.move_in().await;
+        let (visit, mut finished) = (Visit::new(&app, 0).await, 0);
+        let request = v1::CorrectRequest {
+            visit: visit.id.clone(),
+            label: "product".into(),
+            sku: "4".into(),
+            places: Vec::from_iter(visit.pack(2).await.place),
+            ..Default::default()
+        };
+        for steps in 1..=STEPS_MAX {
+            let leader = cluster.machines.leader().unwrap();
+            leader.process.state().steps_left = Some(steps);
+            if on(Some(leader), async |shelf| {
+                Shelf(shelf).correct(&app.call, request.clone()).await
+            })
+            .await
+            .is_ok()
+            {
+                break;
+            }
+            cluster.revive();
+            wait(30 * SECOND).await;
+            let (ids, pictures) = (listed(&app, &app).await, learnt(&app).await);
+            assert_eq!(
+                [pictures.len(), (visit.pack(2).await.sku == "4").into()],
+                [ids.len(); 2],
+                "after {steps} steps"
+            );
+            for id in ids {
+                visit.undo(&id).await;
+                finished += 1;
+            }
+        }
+        assert!(finished >= 3, "only {finished} calls were cut off half-way");
+    });
+}
+
+#[test]
+fn a_report_doubts_a_price_that_other_stores_do_not_have() {
+    story(async |_, office| {
+        let doubted = async |store: u32, price: &str| {
+            let pack = json!({"class": "product", "confidence": 0.9, "box": [100, 100, 290, 400], "candidates": [{"sku": "0", "score": 0.99}]});
+            let tag = json!({"class": "price-tag", "confidence": 0.9, "box": [120, 405, 260, 450], "tag_price": price});
+            let (app, id) = (office.app, store.to_string());
+            app.open(&id, store, "").await;
+            app.upload(&id, "1", "", &shop::photo_of(vec![pack, tag], &id))
+                .await
+                .unwrap();
+            app.close(&id).await;
+            app.finished(&id).await;
+            app.report(&id, 0).await.unwrap().prices.is_empty()
+        };
+        for (store, price) in [(1, "36.90"), (2, "34.90"), (3, "6.90")] {
+            assert!(!doubted(store, price).await);
+        }
+        pass(DAY).await;
+        wait(MINUTE).await;
+        assert!(doubted(4, "6.90").await && !doubted(5, "39.90").await);
     });
 }

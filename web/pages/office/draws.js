@@ -25,8 +25,9 @@ const pictureOf = (digest) => path`/v1/pictures/${digest}`;
  * The draws of a period. Answers go out in their order. While one fails, the others wait.
  * @param {string} period
  * @param {string} day
+ * @param {string} [category]
  */
-function useDraws(period, day) {
+function useDraws(period, day, category) {
   const [draws, setDraws] = useState(/** @type {Draw[]} */ ([]));
   const [at, setAt] = useState(0);
   const [unsent, setUnsent] = useState(/** @type {{id: string, json?: Reply}[]} */ ([]));
@@ -43,7 +44,7 @@ function useDraws(period, day) {
   const fetching = useLoad(async () => {
     if (!isShort) return;
     /** @type {{draws: Draw[], left: number}} */
-    const next = await call("/v1/review/draws", { method: "POST", json: { period, day, draw: !round }, signal: AbortSignal.timeout(PATIENCE_MS) });
+    const next = await call("/v1/review/draws", { method: "POST", json: { period, day, category, draw: !round }, signal: AbortSignal.timeout(PATIENCE_MS) });
     setDraws((all) => [...all, ...next.draws.filter(({ id }) => all.every((one) => one.id !== id))]);
     setHasMore(next.left > next.draws.length);
     setRound((round) => round + 1);
@@ -65,9 +66,9 @@ function useDraws(period, day) {
   };
 }
 
-/** @param {{period: string, day: string, onDone: () => void}} props */
-export function Draws({ period, day, onDone }) {
-  const { at, ahead, hasMore, isSaving, refusal, problem, answer, skip } = useDraws(period, day);
+/** @param {{period: string, day: string, category?: string, onDone: () => void}} props */
+export function Draws({ period, day, category, onDone }) {
+  const { at, ahead, hasMore, isSaving, refusal, problem, answer, skip } = useDraws(period, day, category);
   const [draw] = ahead;
   const keys = useRef(/** @type {HTMLElement | null} */ (null));
   useEffect(() => {

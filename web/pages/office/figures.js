@@ -141,9 +141,9 @@ export function Change({ question, row, name }) {
 
 /**
  * What the review of a random sample says about a figure.
- * @param {{figure?: Figure, label?: string}} props
+ * @param {{figure?: Figure, name?: string, label?: string}} props
  */
-export function Reviewed({ figure, label = figure?.open ? "Corrected bound" : "Corrected" }) {
+export function Reviewed({ figure, name = "", label = figure?.open ? `Corrected: ${name.startsWith("out_of_stock") ? "at most" : "at least"}` : "Corrected" }) {
   if (!figure?.review) return null;
   const { status, answers, unclear, value, low, high, coverage = 1 } = figure.review;
   if (status === "unchecked") return html`<small class="reviewed" title="No review has corrected this figure for mistakes of recognition">Unchecked</small>`;
@@ -167,7 +167,7 @@ export function Headline(props) {
       ${figure?.target !== undefined && html`<small>target ${finePercent(figure.target)}</small>`}
       ${unchecked > 0 && html`<small>${count(unchecked)} not checked</small>`}
     </p>
-    <${Reviewed} figure=${figure} />`;
+    <${Reviewed} figure=${figure} name=${props.name} />`;
 }
 
 /**

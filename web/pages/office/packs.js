@@ -1,8 +1,8 @@
-// Packs that recognition does not know yet, in groups that look alike. An operator names a group, and recognition learns it.
+// Teaching. An operator names groups of packs that look alike, and then goes product by product.
 
 import { Problem, call, path, query } from "../common/api.js";
-import { counted } from "../common/format.js";
-import { html, useState } from "../common/preact.js";
+import { count, counted } from "../common/format.js";
+import { html, useEffect, useState } from "../common/preact.js";
 import { Confirm, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { MarkedPhoto } from "../report/photos.js";
 import { link } from "./address.js";
@@ -25,6 +25,8 @@ import { ProductFace, useProducts } from "./products.js";
 
 /** @typedef {{samples: Pack[], packs: number, visits: number, candidates: Product[]}} Group */
 /** @typedef {{ids: string[], name: string, group: Group}} Answer The learnt pictures, and what the group was called. */
+/** @typedef {{packs: number, settled_packs: number, products: number, taught_products: number, is_learning: boolean}} Progress */
+/** @typedef {{sku?: string, not_in_catalogue?: boolean, mark?: string}} Claim */
 
 /** How many more groups are shown at a time. Each loads up to five photos. */
 const STEP = 8;
@@ -32,16 +34,22 @@ const STEP = 8;
 const GROUPS_MAX = 200;
 /** How many products a search offers. */
 const OFFERS = 8;
+const ANSWERS = "/v1/pack-groups/answers";
+/** How often the page asks whether the answers are in use. */
+const LEARNING_POLL_MS = 15_000;
 const STRANGER = "Not in our catalogue";
 
 /** @param {{canChange: boolean}} props */
 export function Packs({ canChange }) {
   const [limit, setLimit] = useState(STEP);
   const [answers, setAnswers] = useState(/** @type {Answer[]} */ ([]));
-  /** @type {() => Promise<{groups: Group[], total_groups: number, total_packs: number, without_photo: number}>} */
+  /** @type {() => Promise<{groups: Group[], first_groups: number, products: Group[], progress: Progress, total_groups: number, total_packs: number, without_photo: number}>} */
   const load = () => call(`/v1/pack-groups${query({ limit })}`);
   const { value, problem, isLoading } = useLoad(load, [limit, answers]);
-  const open = value?.groups.filter((group) => answers.every((answer) => answer.group !== group)) ?? [];
+  const [chosen, choose] = useState(/** @type {boolean | undefined} */ (undefined));
+  const byProduct = chosen ?? (value?.first_groups === 0 && value.products.length > 0);
+  const all = (byProduct ? value?.products : value?.groups) ?? [];
+  const open = all.filter((group) => answers.every((answer) => answer.group !== group));
   /** @param {Answer} answer */
   const add = (answer) => setAnswers((all) => [answer, ...all]);
   /** @param {Answer} answer */
@@ -57,17 +65,42 @@ export function Packs({ canChange }) {
     ${answers.length > 0 && html`<${Answers} answers=${answers} onUndone=${remove} />`}
     ${!value && !problem && html`<${Loading} height="24rem" />`}
     ${value &&
-    html`<section class="stack" aria-busy=${isLoading || open.length < value.groups.length}>
+    html`<section class="stack" aria-busy=${isLoading || open.length < all.length}>
+      <${Reached} progress=${value.progress} />
+      <div class="row" role="group" aria-label="Way of teaching">
+        ${["By group", "By product"].map((title, at) => html`<button class=${byProduct === at > 0 && "primary"} aria-pressed=${byProduct === at > 0} onClick=${() => choose(at > 0)}>${title}</button>`)}
+      </div>
       <p class=${value.total_groups ? "quiet" : "card empty"} role="status">
         ${value.total_groups ? `${counted(value.total_packs, "pack")} in ${counted(value.total_groups, "group")}` : "There is no pack to name."}
       </p>
       <ul class="stack" aria-label="Groups of packs">
-        ${open.map((group) => html`<${GroupCard} key=${JSON.stringify(group.samples)} group=${group} canChange=${canChange} onAnswer=${add} />`)}
+        ${open.map((group) => html`<${GroupCard} key=${JSON.stringify([group.samples, byProduct && group.candidates[0].sku])} group=${group}
+          product=${byProduct ? group.candidates[0] : undefined} canChange=${canChange} onAnswer=${add} />`)}
       </ul>
       ${value.without_photo > 0 && html`<small>Not shown: ${counted(value.without_photo, "pack")} on photos that were not uploaded to Rebound, or are deleted.</small>`}
-      ${value.groups.length < Math.min(value.total_groups, GROUPS_MAX) && html`<div><button onClick=${() => setLimit(limit + STEP)}>Show more</button></div>`}
+      ${all.length === limit && limit < Math.min(byProduct ? Infinity : value.total_groups, GROUPS_MAX) && html`<div><button onClick=${() => setLimit(limit + STEP)}>Show more</button></div>`}
       ${value.groups.length >= GROUPS_MAX && value.total_groups > GROUPS_MAX && html`<small>Further groups appear as these get their names.</small>`}
     </section>`}`;
+}
+
+/** @param {{progress: Progress}} props */
+function Reached({ progress }) {
+  const [learnt, setLearnt] = useState(/** @type {Progress | undefined} */ (undefined));
+  const isLearning = progress.is_learning && learnt !== progress;
+  useEffect(() => {
+    if (!isLearning) return undefined;
+    const look = () => call("/v1/pack-groups?limit=1").then((now) => now.progress.is_learning || setLearnt(progress), () => {});
+    const timer = setInterval(look, LEARNING_POLL_MS);
+    return () => clearInterval(timer);
+  }, [progress, isLearning]);
+  return html`<div class="card stack reached">
+    <p><b>${count(progress.settled_packs)} of ${counted(progress.packs, "pack")}</b> in recent visits are sure or answered.</p>
+    <div class="meter"><span style=${{ width: `${(100 * progress.settled_packs) / (progress.packs || 1)}%` }}></span></div>
+    <small>
+      ${count(progress.taught_products)} of ${counted(progress.products, "product")} have a learnt picture.
+      ${isLearning && " The latest answers are learnt when you pause. Until then visits are read without them."}
+    </small>
+  </div>`;
 }
 
 /** @param {{answers: Answer[], onUndone: (answer: Answer) => void}} props */
@@ -76,11 +109,12 @@ function Answers({ answers, onUndone }) {
   /** @param {Answer} answer */
   async function undo(answer) {
     for (const id of answer.ids) await call(path`/v1/learnt-pictures/${id}`, { method: "DELETE" });
+    await call(ANSWERS, { method: "POST", json: { places: answer.group.samples.map((pack) => pack.place), mark: "none" } });
     onUndone(answer);
   }
   return html`<ul class="card named" aria-label="Your answers">
       ${answers.map(
-        (answer) => html`<li key=${answer.ids[0]}>
+        (answer) => html`<li>
           <${PackPhoto} pack=${answer.group.samples[0]} zoom="pack" />
           <span><b><bdi>${answer.name}</bdi></b><br /><small>${counted(answer.group.packs, "pack")}</small></span>
           <button onClick=${() => setAsked(answer)}>Undo</button>
@@ -89,7 +123,7 @@ function Answers({ answers, onUndone }) {
     </ul>
     ${asked &&
     html`<${Confirm} title="Take the answer back?" verb="Take it back" onConfirm=${() => undo(asked)} onClose=${() => setAsked(undefined)}>
-      <p>Recognition forgets ${counted(asked.ids.length, "picture")} that you called “<bdi>${asked.name}</bdi>”.</p>
+      <p>${asked.ids.length ? html`Recognition forgets ${counted(asked.ids.length, "picture")} that you called “<bdi>${asked.name}</bdi>”.` : "These packs are asked about again."}</p>
     <//>`}`;
 }
 
@@ -98,27 +132,33 @@ function PackPhoto({ pack, zoom }) {
   return html`<${MarkedPhoto} url=${pack.photo_url} size=${pack} box=${pack.place.box} zoom=${zoom} />`;
 }
 
-/** @param {{group: Group, canChange: boolean, onAnswer: (answer: Answer) => void}} props */
-function GroupCard({ group, canChange, onAnswer }) {
-  const [ticks, setTicks] = useState(group.samples.map(() => true));
+/**
+ * With a `product`, the packs are only guesses, so none is ticked at first.
+ * @param {{group: Group, product?: Product, canChange: boolean, onAnswer: (answer: Answer) => void}} props
+ */
+function GroupCard({ group, product, canChange, onAnswer }) {
+  const [ticks, setTicks] = useState(group.samples.map(() => !product));
   const [state, setState] = useState(/** @type {{isBusy?: boolean, isSearching?: boolean, problem?: Problem}} */ ({}));
   const ticked = group.samples.filter((_, at) => ticks[at]);
-  /** @param {Product} [product] Without one, the packs are not in the catalogue. */
-  async function teach(product) {
-    const json = { places: ticked.map((pack) => pack.place), sku: product?.sku, not_in_catalogue: !product };
-    const { ids } = await call("/v1/pack-groups/answers", { method: "POST", json });
-    onAnswer({ ids, name: product ? product.name || product.sku : STRANGER, group });
+  /** @type {(name: string, claim: Claim) => Promise<void>} */
+  async function teach(name, claim) {
+    const meant = claim.mark === "skip" ? group.samples : ticked;
+    const [places, others] = [meant, group.samples.filter((pack) => !meant.includes(pack))].map((packs) => packs.map((pack) => pack.place));
+    const { ids } = await call(ANSWERS, { method: "POST", json: { places, others, ...claim } });
+    onAnswer({ ids, name, group });
+    setState({});
   }
-  /** @type {(product?: Product) => (event: MouseEvent) => void} */
-  const answer = (product) => (event) => {
+  /** @type {(name: string, claim: Claim) => (event: MouseEvent) => void} */
+  const answer = (name, claim) => (event) => {
     // The second click of a double click may hit the next group, which has moved up.
     if (event.detail > 1) return;
     setState({ isBusy: true });
-    teach(product).catch((error) => setState({ problem: Problem.from(error) }));
+    teach(name, claim).catch((error) => setState({ problem: Problem.from(error) }));
   };
   /** @param {number} at */
   const toggle = (at) => setTicks(ticks.map((tick, other) => (other === at ? !tick : tick)));
   const isOff = state.isBusy || !ticked.length;
+  const skip = html`<button disabled=${state.isBusy} onClick=${answer("Skipped", { mark: "skip" })}>Skip</button>`;
   return html`<li class="card pack-group">
     <div class="stack">
       <h2>${counted(group.packs, "pack")} in ${counted(group.visits, "visit")}</h2>
@@ -136,17 +176,24 @@ function GroupCard({ group, canChange, onAnswer }) {
     </div>
     ${canChange &&
     html`<div class="stack">
-      <p class="quiet">${ticked.length ? "Which product is this? Untick packs that differ." : "Tick at least one pack."}</p>
+      <p class="quiet">${product ? "Tick the packs that are this product, and then press it." : ticked.length ? "Which product is this? Untick packs that differ." : "Tick at least one pack."}</p>
       <div class="likeliest">
-        ${group.candidates.map((product) => html`<button value=${product.sku} disabled=${isOff} onClick=${answer(product)}><${ProductFace} product=${product} /></button>`)}
+        ${group.candidates.map(
+          (offer) => html`<button value=${offer.sku} disabled=${isOff} onClick=${answer(offer.name || offer.sku, { sku: offer.sku })}><${ProductFace} product=${offer} /></button>`,
+        )}
       </div>
       <div class="row">
-        <button disabled=${isOff} onClick=${() => setState({ isSearching: true })}>Search the catalogue</button>
-        <button disabled=${isOff} onClick=${answer()}>${STRANGER}</button>
+        ${product
+          ? html`<button onClick=${() => setTicks(ticks.map(() => true))}>Tick all</button>
+              <button disabled=${state.isBusy || ticked.length > 0} onClick=${answer(`Not ${product.name || product.sku}`, { sku: product.sku })}>None of these</button>`
+          : html`<button disabled=${isOff} onClick=${() => setState({ isSearching: true })}>Search the catalogue</button>
+              <button disabled=${isOff} onClick=${answer(STRANGER, { not_in_catalogue: true })}>${STRANGER}</button>
+              <button disabled=${isOff} onClick=${answer("Not a pack", { mark: "not-a-pack" })}>Not a pack</button>`}
+        ${skip}
       </div>
       <${ProblemNotice} problem=${state.problem} />
     </div>`}
-    ${state.isSearching && html`<${Naming} pack=${ticked[0]} onChosen=${teach} onClose=${() => setState({})} />`}
+    ${state.isSearching && html`<${Naming} pack=${ticked[0]} onChosen=${(/** @type {Product} */ { name, sku }) => teach(name || sku, { sku })} onClose=${() => setState({})} />`}
   </li>`;
 }
 

@@ -4,6 +4,7 @@ import { count } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
 import { Table } from "../common/table.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
+import { go, only } from "./address.js";
 import { Draws } from "./draws.js";
 import { Reviewed } from "./figures.js";
 import { PeriodPicker } from "./filters.js";
@@ -16,7 +17,7 @@ import { DIMENSIONS } from "./words.js";
 /** @import { Values } from "./address.js" */
 /** @import { Answer, Question, Row } from "./insight.js" */
 
-const TITLES = Object.entries({ accuracy: "Right product", brand_accuracy: "Right brand", brand_recall: "Brand found" });
+const TITLES = Object.entries({ names_right: "Names that are right", packs_named: "Packs that are named", accuracy: "Right product", brand_accuracy: "Right brand", brand_recall: "Brand found" });
 /** @type {Record<string, string>} */
 const HELP = {
   picture: "Add a picture",
@@ -31,14 +32,22 @@ export function Review({ address, canChange }) {
   const period = address.period === "week" ? "week" : "month";
   const newest = firstDay(period, new Date().toISOString());
   const to = address.at && isDay(address.at) ? firstDay(period, address.at) : newest;
-  const question = { view: "accuracy", period, from: to, to, filters: {} };
-  if (isAsking) return html`<${Draws} key=${period + to} period=${period} day=${to} onDone=${() => setAsking(false)} />`;
+  const question = { view: "accuracy", period, from: to, to, filters: only(address, ["category"]) };
+  const { value: shelves } = useLoad(() => ask({ view: "share", period, from: to, to }, { by: "category" }), [period, to]);
+  const categories = [...new Set([...(shelves?.rows ?? []).map((row) => row.key.category), address.category])].filter(Boolean).sort();
+  if (isAsking) return html`<${Draws} key=${period + to} period=${period} day=${to} category=${address.category} onDone=${() => setAsking(false)} />`;
   return html`<header class="head">
-      <div><h1>Review</h1><p class="quiet">Check packs that are drawn at random. Your answers correct share and availability, and change no report.</p></div>
+      <div><h1>Review</h1><p class="quiet">Check packs that are drawn at random. Your answers correct share and availability, and the confidence of later names.</p></div>
       <${PeriodPicker} question=${question} newest=${newest} />
     </header>
-    <div>${canChange ? html`<button class="primary" onClick=${() => setAsking(true)}>Review packs</button>` : html`<small>Only operators can review packs.</small>`}</div>
-    <${Accuracy} key=${period + to} question=${question} />`;
+    <div class="row">
+      <select aria-label="Category" value=${address.category ?? ""} onChange=${(/** @type {{target: HTMLSelectElement}} */ { target }) => go({ category: target.value || undefined })}>
+        <option value="">All categories</option>
+        ${categories.map((category) => html`<option value=${category}>${category}</option>`)}
+      </select>
+      ${canChange ? html`<button class="primary" onClick=${() => setAsking(true)}>Review packs</button>` : html`<small>Only operators can review packs.</small>`}
+    </div>
+    <${Accuracy} key=${period + to + address.category} question=${question} />`;
 }
 
 /** @param {{question: Question}} props */
@@ -46,12 +55,12 @@ function Accuracy({ question }) {
   const { value, problem } = useLoad(() => Promise.all([undefined, "category", "brand"].map((by) => ask(question, { by }))), []);
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="20rem" />`;
   const [{ rows, mistakes = [] }, ...groups] = value;
-  if (!rows.length) return html`<p class="card empty">Recognition is unchecked in ${periodName(question.period, question.to)}.</p>`;
+  if (!rows.length && !groups[0].rows.length) return html`<p class="card empty">Recognition is unchecked in ${periodName(question.period, question.to)}.</p>`;
   return html`<div class="results accuracy">
     <div class="tiles">
-      ${TITLES.slice(0, 2).map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0].figures[name]} label="" /></section>`)}
+      ${TITLES.slice(0, 4).map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0]?.figures[name]} label="" /></section>`)}
     </div>
-    <div class="charts">${groups.map((answer) => html`<${Slices} question=${question} answer=${answer} />`)}</div>
+    ${groups.map((answer) => html`<${Slices} question=${question} answer=${answer} />`)}
     ${mistakes.length > 0 && html`<h2 class="part">Most often mistaken</h2>`}
     <ul class="feed">
       ${mistakes.map(({ product, name, missed, confused, claimed, help }) => {
@@ -66,7 +75,7 @@ function Accuracy({ question }) {
     <p class="quiet method">
       Accuracy is that of the recogniser's own names, before any correction. “Right” is about the packs that it gave to a brand, “found” about
       those that really are the brand's. The range in brackets holds the truth in 9 of 10 reviews. It needs 20 answers from 3 visits, and answers
-      for half of the period.
+      for half of the period. “Right product” counts a pack without a name as wrong.
     </p>
   </div>`;
 }
@@ -76,7 +85,7 @@ function Slices({ question, answer }) {
   const { rows, by: [by] } = answer;
   /** @type {Column<Row>[]} */
   const columns = [{ title: DIMENSIONS[by], sort: by, cell: (row) => html`<${Name} row=${row} dimension=${by} />` }];
-  for (const [name, title] of TITLES) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} figure=${row.figures[name]} label="" />` });
+  for (const [name, title] of TITLES.filter(([name]) => name !== "accuracy")) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} figure=${row.figures[name]} label="" />` });
   return html`<section class="card"><div class="stack">
     <div class="row spread"><h2>By ${by}</h2><${Download} question=${question} more=${{ by }} /></div>
     <${CutNotice} answer=${answer} />

@@ -50,7 +50,7 @@ export function figureColumn(question, name, title, hasBar) {
   /** @param {Row} row */
   const cell = (row) =>
     html`<div class="measure" data-figure=${name}>
-      ${hasBar && !FIGURES[name].isPrice && html`<${Bar} figure=${row.figures[name]} />`}
+      ${hasBar && !FIGURES[name].isPrice && html`<${Bar} figure=${row.figures[name]} name=${name} />`}
       <div><${Value} row=${row} name=${name} /><${Basis} question=${question} row=${row} name=${name} />${isReviewed(row) && html`<${Reviewed} figure=${row.figures[name]} />`}</div>
     </div>`;
   return { title, sort: name, isNumber: true, cell };

@@ -81,7 +81,7 @@ export function PhotoGrid({ visit, photos, storing, retakeButton, onRemove }) {
               ${!photo.isOriginal && html`<${Picture} url=${photoUrl(visit, photo.id)} />`}
               <span class="for-readers">${texts.photo(index + 1)}</span>
               <span class="count" aria-hidden="true">${index + 1}</span>
-              ${photo.scene && html`<span class="scene">${reportTexts.scene[photo.scene]}</span>`}
+              ${photo.scene && html`<span class="scene">${reportTexts.scene[photo.scene] ?? reportTexts.closeUp}</span>`}
               <${StateBadge} photo=${photo} />
             </button>
           </li>`,

@@ -7,6 +7,7 @@ import { html, useEffect, useRef, useState } from "../common/preact.js";
 import { Dialog, Icon, Loading, QrLink, useLoad } from "../common/ui.js";
 import { photoUrl } from "../report/photos.js";
 import { ReportView } from "../report/report.js";
+import { texts as reportTexts } from "../report/texts.js";
 import { CameraButton, addPhotos } from "./camera.js";
 import { forget, recall, remember, useCopy } from "./copies.js";
 import { enqueue, settle, useChanges } from "./outbox.js";
@@ -71,7 +72,7 @@ export function Visit({ id }) {
   const loaded = useCopy(version.current && reportUrl, version.current);
   /** @type {Report | undefined} */
   const report = (state && loaded.value) || undefined;
-  // The progress, and then the first question, stand at the top.
+  // The progress, and then the first task, stand at the top.
   useEffect(() => scrollTo(0, 0), [isDone, !report]);
   const photos = currentPhotos(state?.photos ?? [], changes);
   const unsettled = photos.filter((photo) => !isSettled(photo));
@@ -82,7 +83,7 @@ export function Visit({ id }) {
   const loadProgress = async () => (settled.current && !isDone ? call(reportUrl) : undefined);
   const { value: progress } = useLoad(loadProgress, [settled.current, isDone]);
   // A phone may load the page again while its camera is open.
-  const scene = chosenScene ?? photos.at(-1)?.scene ?? "";
+  const scene = chosenScene ?? photos.filter((photo) => photo.scene !== "close-up").at(-1)?.scene ?? "";
 
   /** @type {(draft: Omit<Draft, "visit">) => void} */
   const save = (draft) => void enqueue({ visit: id, ...draft });
@@ -119,13 +120,15 @@ export function Visit({ id }) {
       <${Icon} name="camera" />${texts.takeAgain}
     <//>`;
   const addButton = (/** @type {string} */ shows) =>
-    html`<${CameraButton} class="primary" onFiles=${(/** @type {File[]} */ files) => (setScene(scene), add(files, undefined, shows))}>
-      <${Icon} name="camera" />${texts.photographIt}
+    html`<${CameraButton} class=${shows === "close-up" ? "" : "primary"} onFiles=${(/** @type {File[]} */ files) => (setScene(scene), add(files, undefined, shows))}>
+      <${Icon} name="camera" />${shows === "close-up" ? reportTexts.closeUp : texts.photographIt}
     <//>`;
   const answers = changes.filter((change) => change.kind === "answer" && !isRefused(change) && !overruled.includes(change));
   // A correction may withdraw answers, so from then on only the report knows those that were sent.
   const corrected = () => setOverruled(changes.filter((change) => change.isConfirmed));
-  const verdicts = new Map(answers.map((change) => [String(change.subject), change.json?.verdict]));
+  // A gap has several ids, so the map must have the latest answer last.
+  const latest = answers.filter((change, at) => answers.slice(at + 1).every((later) => later.subject !== change.subject));
+  const verdicts = new Map(latest.map((change) => [String(change.subject), change.json?.verdict]));
 
   const buttons = isDone
     ? html`<${CameraButton} onFiles=${add}><${Icon} name="camera" />${texts.addPhoto}<//>

@@ -112,7 +112,7 @@ export function Shares({ report }) {
 export function NotChecked({ report }) {
   const rows = [
     ...report.not_checked.map((one) => [one.name || one.sku, one.cause ?? one.why]),
-    ...report.prices_not_checked.map((one) => [`${texts.price}: ${one.name || one.sku}`, one.why]),
+    ...report.prices_not_checked.map((one) => [`${texts.price}: ${one.name || one.sku}`, one.cents_unread && one.why === "not-read" ? "cents-unread" : one.why]),
     ...report.planograms_not_checked.map((name) => [`${texts.planogram} ${name}`, "no-match"]),
   ];
   if (!rows.length) return null;

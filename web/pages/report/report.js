@@ -3,6 +3,7 @@
 import { html, useRef, useState } from "../common/preact.js";
 import { Icon } from "../common/ui.js";
 import { Figures, NotChecked, Promotions, Shares } from "./checks.js";
+import { Gaps } from "./gaps.js";
 import { Names } from "./names.js";
 import { MarkedPhoto, Picture, Place, ProductPicture, photoOf } from "./photos.js";
 import { Shelves } from "./shelf.js";
@@ -25,26 +26,18 @@ import { texts } from "./texts.js";
  */
 export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButton, addButton, showsLast, isProgress }) {
   const inOrder = useFirstOrder();
+  const [showsAll, setShowsAll] = useState(false);
+  const verdictOf = (/** @type {Item} */ item) => verdicts?.get(item.id) ?? item.answer?.verdict;
 
-  /**
-   * @template {Item} T
-   * @param {string} kind
-   * @param {string} heading
-   * @param {T[]} items
-   * @param {(item: T, reply?: Reply) => Children} body
-   */
-  function list(kind, heading, items, body) {
-    const verdictOf = (/** @type {T} */ item) => verdicts?.get(item.id) ?? item.answer?.verdict;
-    if (!items.length) return null;
-    return html`<section class="stack ${kind}">
+  /** @type {<T extends Item>(body: (item: T, reply?: Reply) => Children) => (item: T) => Children} */
+  const card = (body) => (item) => html`<${Task} key=${item.id} report=${report} item=${item} verdict=${verdictOf(item)} body=${body} onAnswer=${onAnswer} />`;
+
+  /** @type {<T extends Item>(kind: string, heading: string, items: T[], cardOf: (item: T) => Children) => Children} */
+  const list = (kind, heading, items, cardOf) =>
+    items.length > 0 && html`<section class="stack ${kind}">
       <div class="row spread"><h2>${heading}</h2><small>${texts.of(items.filter(verdictOf).length, items.length)} ✓</small></div>
-      <ol class="stack">
-        ${inOrder(items).map(
-          (item) => html`<${Task} key=${item.id} report=${report} item=${item} verdict=${verdictOf(item)} body=${body} onAnswer=${onAnswer} />`,
-        )}
-      </ol>
+      <ol class="stack">${inOrder(items).map(cardOf)}</ol>
     </section>`;
-  }
 
   /** @type {(retake: Retake, reply?: Reply) => Children} */
   const retake = ({ photo }, reply) =>
@@ -62,7 +55,23 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
             return html`<button class="place-button" aria-label=${texts.yesAt(index + 1)} onClick=${() => reply("yes", index + 1)}>${pack}</button>`;
           })}
         </div>`}
-      ${reply && html`<div class="choices">${choice("yes", reply)}${choice("no", reply)}</div>`}`;
+      ${reply && html`<div class="choices">${choice("yes", reply)}${choice("no", reply)}${addButton?.("close-up")}</div>`}`;
+
+  // A question that she has seen stays, also if a new photo makes others more valuable.
+  const first = useRef(new Set()).current;
+  for (const { id, later } of isProgress ? [] : report.questions) if (!later) first.add(id);
+  const questions = inOrder(report.questions).filter(({ id }) => showsAll || first.has(id));
+  const hidden = report.questions.length - questions.length;
+  /** @param {Question} asked */
+  function questionCard(asked) {
+    if (!asked.asked_as) return card(question)(asked);
+    const sizes = questions.filter((other) => other.asked_as === asked.asked_as);
+    return asked === sizes[0] && html`<li key=${asked.asked_as} class="card stack family">
+      <div class="sentence"><p><bdi>${texts.whichSizes(asked.asked_as)}</bdi></p></div>
+      ${onAnswer && !sizes.some(verdictOf) && html`<button onClick=${() => sizes.forEach(({ id }) => onAnswer(id, "no"))}>${texts.noSize}</button>`}
+      <ol class="stack">${sizes.map((size) => card(question)({ ...size, text: size.name }))}</ol>
+    </li>`;
+  }
 
   /** @type {(action: Action, reply?: Reply) => Children} */
   const action = ({ photo, box, to }, reply) =>
@@ -77,19 +86,23 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
 
   /** @param {string[]} scenes */
   const shelves = (...scenes) => html`<${Shelves} report=${report} scenes=${scenes} showsLast=${showsLast} onCorrected=${onCorrected} />`;
-  const coverage = html`${shelves("main", "cooler")}${list("requests", texts.requests, report.requests ?? [], request)}`;
-  if (isProgress) return html`<div class="coverage">${coverage}</div>`;
+  const [requests, gaps] = [list("requests", texts.requests, report.requests ?? [], card(request)), report.gaps ?? []];
+  if (isProgress) return html`<div class="coverage">${shelves("main", "cooler")}${requests}</div>`;
   return html`<div class="report" data-revision=${report.revision}>
     ${report.warnings.map((warning) => html`<p class="notice warn">${warning.text}</p>`)}
     ${report.checked_as !== undefined && html`<p class="notice warn">${texts.checkedAs(report.checked_as)}</p>`}
     ${report.sections?.photographed.some(({ scene, part }) => scene === "other" && !part) && html`<p class="notice info">${texts.notMainShelf}</p>`}
     ${report.revision === 0 && html`<p class="notice info">${texts.preliminary}</p>`}
-    ${coverage}
-    ${list("retakes", texts.retakes, report.retakes, retake)}
-    ${list("questions", texts.questions, report.questions, question)}
-    ${list("actions", texts.actions, report.actions, action)}
-    ${report.revision > 0 && !report.actions.length &&
+    ${!onAnswer && shelves("main", "cooler")}
+    ${requests}
+    ${list("retakes", texts.retakes, report.retakes, card(retake))}
+    ${list("actions", texts.actions, report.actions, card(action))}
+    <${Gaps} report=${report} gaps=${inOrder(gaps)} verdicts=${verdicts} onAnswer=${onAnswer} />
+    ${list("questions", texts.questions, questions, questionCard)}
+    ${hidden > 0 && html`<button onClick=${() => setShowsAll(true)}>${texts.moreQuestions(hidden)}</button>`}
+    ${report.revision > 0 && !report.actions.length && gaps.every((gap) => gap.answer) &&
     html`<p class="notice ${report.all_checked ? "good" : "warn"}">${report.all_checked ? texts.nothing : texts.nothingFound}</p>`}
+    ${onAnswer && shelves("main", "cooler")}
     <${Figures} report=${report} />
     ${shelves("display")}
     <div class="stack">

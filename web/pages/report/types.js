@@ -3,10 +3,12 @@
 /**
  * @typedef {[number, number, number, number]} Box Left, top, right and bottom in pixels.
  * @typedef {{photo: number, box: Box}} Region
- * @typedef {{verdict: string}} Answer
+ * @typedef {{action: string, verdict: string}} Answer
  * @typedef {{id: string, text: string, answer?: Answer}} Item
  * @typedef {Item & {sku: string, photo?: number, box?: Box, to?: Region}} Action
- * @typedef {Item & {sku: string, places: Region[]}} Question
+ * @typedef {Item & {sku: string, name: string, places: Region[], asked_as?: string, later?: boolean}} Question
+ * @typedef {{box: Box, price: number | null, whole?: number}} Tag
+ * @typedef {Item & Region & {tag?: Tag, proposals: {id: string, sku: string, reasons: string[]}[]}} Gap
  * @typedef {Item & {photo: number}} Retake
  * @typedef {{count: number, of: number, share: number}} Ratio
  * @typedef {Item & {subject: "shelf" | "display", scene?: string, material?: string}} Request
@@ -35,6 +37,7 @@
  * @property {boolean} all_checked
  * @property {{text: string}[]} warnings
  * @property {Action[]} actions
+ * @property {Gap[]} [gaps]
  * @property {Question[]} questions
  * @property {Retake[]} retakes
  * @property {Request[]} [requests]
@@ -46,7 +49,7 @@
  * @property {string} [checked_as]
  * @property {{category: string, kind: string, name: string, facings: Ratio, target?: number, doubtful?: number, uncertain: boolean}[]} shares
  * @property {{name: string, sku: string, why: string, cause?: string}[]} not_checked
- * @property {{name: string, sku: string, why: string}[]} prices_not_checked
+ * @property {{name: string, sku: string, why: string, cents_unread?: boolean}[]} prices_not_checked
  * @property {string[]} planograms_not_checked
  * @property {DisplayCheck[]} displays
  * @property {DisplayCheck[]} [promotions]

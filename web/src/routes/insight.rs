@@ -92,6 +92,8 @@ struct ReviewPeriod {
     day: Option<String>,
     /// True draws from the newest visits first. Set it when a review begins.
     draw: Option<bool>,
+    /// Holds the review to this category. Its answers then correct only the figures of that category.
+    category: Option<String>,
 }
 
 /// Gives the next random draws that have no answer, at most 100.
@@ -103,6 +105,7 @@ async fn next_draws(caller: Caller, Json(asked): Json<ReviewPeriod>) -> Result<R
         period: asked.period.unwrap_or_default(),
         day: asked.day.unwrap_or_default(),
         draw: asked.draw.unwrap_or_default(),
+        category: asked.category.unwrap_or_default(),
     };
     let json = InsightClient::new(caller.channel())
         .next_draws(request)

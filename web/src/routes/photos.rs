@@ -62,7 +62,7 @@ pub(super) struct AboutPhoto {
     /// The id of an earlier photo of the visit that this one replaces.
     pub replaces: Option<String>,
     /// What the photo shows. By default that of the replaced photo, or else the report decides.
-    #[param(pattern = "^(main|display|cooler)$")]
+    #[param(pattern = "^(main|display|cooler|close-up)$")]
     pub scene: Option<String>,
 }
 

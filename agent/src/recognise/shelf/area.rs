@@ -36,12 +36,6 @@ impl Area {
         Self([a[0].max(b[0]), a[1].max(b[1]), a[2].min(b[2]), a[3].min(b[3])])
     }
 
-    /// The smallest area that covers both.
-    pub fn with(self, other: Self) -> Self {
-        let (a, b) = (self.0, other.0);
-        Self([a[0].min(b[0]), a[1].min(b[1]), a[2].max(b[2]), a[3].max(b[3])])
-    }
-
     /// Intersection over union, 0 to 1.
     pub fn overlap(self, other: Self) -> f32 {
         let common = self.within(other).size();

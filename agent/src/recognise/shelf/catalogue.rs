@@ -10,6 +10,7 @@ use rebound_agent_protocol::gallery::{Gallery, PictureKind};
 use rebound_agent_protocol::manifest::ShelfSettings;
 
 use super::descriptor::{BYTES, Descriptor};
+use super::head;
 use super::opinion::{Embeddings, Opinion};
 use crate::recognise::found::Candidate;
 use crate::recognise::siglip::Embedding;
@@ -41,6 +42,10 @@ const LOOKALIKES: f64 = 0.45;
 /// manifest's `even_likeness`, `rival_likeness` and `likeness_step`.
 const SIGLIP_SHARE: f32 = 0.28;
 const FUSED: [f32; 3] = [0.762, 0.731, 0.023];
+/// All of the head's votes together are this much evidence.
+const HEAD: f32 = 7.0;
+/// The head is asked only if the two best products with a crop are within this much evidence.
+const CONTESTED: f32 = 5.0;
 /// The SKU of pictures of packs that are not in the catalogue.
 pub const FOREIGN: &str = "";
 
@@ -142,11 +147,13 @@ impl Catalogue {
                 .flat_map(|opinion| opinion.nearest.iter().take(SIGLIP_SHORTLIST)),
         );
         let mut products: BTreeMap<&str, f32> = BTreeMap::new();
+        let mut crops = Vec::new();
         for at in shortlist {
             let (picture, (sku, kind)) = (&self.descriptors[at], &self.pictures[at]);
             let likeness =
                 pack.likeness(picture) + opinion.map_or(0.0, |opinion| SIGLIP_SHARE * opinion.cosines[at]);
             let handicap = if *kind == PictureKind::Crop {
+                crops.push((likeness, at));
                 CROP_HANDICAP
             } else {
                 0.0
@@ -165,7 +172,51 @@ impl Catalogue {
         for (sku, evidence) in &mut products {
             *evidence += opinion.map_or(0.0, |opinion| opinion.by_name(sku)) - needed;
         }
+        self.ask_head(&mut products, crops, opinion.is_some());
         products
+    }
+
+    /// Shifts evidence between the products of the nearest `crops`, which come with their likenesses to the pack. Together
+    /// they gain nothing: the head says which of them it is, and not that it is one of them.
+    fn ask_head(&self, products: &mut [(&str, f32)], mut crops: Vec<(f32, usize)>, has_opinion: bool) {
+        crops.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let (likenesses, crops): (Vec<f32>, Vec<usize>) = crops.into_iter().take(head::CROPS).unzip();
+        let is_of = |crop: &usize, sku: &str| self.pictures[*crop].0 == sku;
+        let mut rivals = Vec::from_iter(
+            products
+                .iter_mut()
+                .filter(|(sku, _)| crops.iter().any(|crop| is_of(crop, sku))),
+        );
+        if !matches!(&rivals[..], [best, next, ..] if best.1 > 0.0 && best.1 - next.1 < CONTESTED) {
+            return;
+        }
+        let siglip = self.embeddings.as_ref().filter(|_| has_opinion);
+        let between = |a: usize, b: usize| {
+            self.descriptors[crops[a]].likeness(&self.descriptors[crops[b]])
+                + siglip.map_or(0.0, |all| SIGLIP_SHARE * all.cosine(crops[a], crops[b]))
+        };
+        let Some(votes) = head::votes(&likenesses, between) else {
+            return;
+        };
+        let together = |rivals: &[&mut (&str, f32)]| {
+            rivals
+                .iter()
+                .map(|rival| f64::from(rival.1).exp())
+                .sum::<f64>()
+                .ln() as f32
+        };
+        let before = together(&rivals);
+        for (sku, evidence) in &mut rivals {
+            *evidence += HEAD
+                * crops
+                    .iter()
+                    .zip(&votes)
+                    .filter(|(crop, _)| is_of(crop, sku))
+                    .map(|(_, vote)| vote)
+                    .sum::<f32>();
+        }
+        let gain = together(&rivals) - before;
+        rivals.iter_mut().for_each(|rival| rival.1 -= gain);
     }
 }
 

@@ -5,22 +5,22 @@
 //! 3. [`catalogue`] compares it with the customer's pictures, and gives candidates. [`groups`] tells which packs look
 //!    the same. [`materials`] looks for posters and the like.
 //! 4. `shelf-large` asks SigLIP for a second [`opinion`] on the packs that are in doubt, once for each group.
-//! 5. [`words`] reads the tags, and the packs that their picture did not settle.
+//! 5. [`prices`] reads each tag's price. [`words`] reads its text, and the packs that their picture did not settle.
 //!
 //! The result names no product. The report decides, because it knows more: prices, the planogram and other photos.
 //! `agent/train/` makes the models, and `agent/recognisers/shelf/MODEL_CARD.md` says how good they are.
 
 mod area;
 mod catalogue;
-mod cents;
 mod colour;
 mod describer;
 mod descriptor;
-mod digits;
 mod finder;
 mod groups;
+mod head;
 mod materials;
 mod opinion;
+mod prices;
 mod words;
 
 use image::RgbImage;
@@ -41,9 +41,12 @@ use describer::Describer;
 use descriptor::Descriptor;
 use finder::{Class, Detection, Finder};
 use materials::Materials;
+use prices::PriceReader;
 
 /// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
 const SETTLED: f64 = 0.7;
+/// They are read all the same if its second candidate has this score. Often one word is all that tells siblings apart.
+const RIVAL: f64 = 0.07;
 /// From this score on, SigLIP would hardly change the answer.
 const NO_OPINION_FROM: f64 = 0.93;
 /// A find with less confidence and without an equal is seldom a whole pack, so it is not worth SigLIP's time.
@@ -64,6 +67,7 @@ pub struct Shelf {
     siglip: Option<Siglip>,
     spare_slots: usize,
     text: ShelfText,
+    prices: PriceReader,
     /// The digest of the gallery in use, and its pictures.
     gallery: Option<(String, Catalogue)>,
     materials: Materials,
@@ -114,6 +118,7 @@ impl Shelf {
             finder: Finder::new(session("finder")?, settings),
             describer: Describer::new(session("describer")?),
             text: ShelfText::load(manifest, detector, reader, environment, threads)?,
+            prices: PriceReader::load(environment, threads)?,
             gallery: None,
             materials: Materials::default(),
         })
@@ -155,6 +160,10 @@ impl Shelf {
         done(Stage::Opinions);
 
         let mut words = words::on_tags(&mut self.text, photo, &tags)?;
+        let prices = tags
+            .iter()
+            .map(|tag| self.prices.read(photo, *tag))
+            .collect::<Result<Vec<_>, _>>()?;
         done(Stage::ReadTags);
 
         let named = packs
@@ -164,7 +173,24 @@ impl Shelf {
         let skipped: Vec<Area> = named.map(|(pack, _)| pack.area).chain(tags).collect();
         // Without pictures, words are all that names a pack. Then they are worth any time.
         let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
-        words.extend(words::elsewhere(&mut self.text, photo, &skipped, budget)?);
+        // Words on one pack count for its whole group.
+        let has_rival = |pack: &&usize| {
+            candidates[**pack]
+                .get(1)
+                .is_some_and(|second| second.score >= RIVAL)
+        };
+        let contested = Vec::from_iter(
+            groups
+                .iter()
+                .filter_map(|group| Some(packs[*group.iter().find(has_rival)?].area)),
+        );
+        words.extend(words::elsewhere(
+            &mut self.text,
+            photo,
+            &skipped,
+            &contested,
+            budget,
+        )?);
         done(Stage::ReadPacks);
 
         let described = packs.iter().zip(candidates);
@@ -182,7 +208,8 @@ impl Shelf {
         }
         objects.retain(|pack| materials.iter().all(|material| material.area != pack.area));
         objects.extend(materials);
-        objects.extend(of(Class::Tag).map(|tag| Object {
+        objects.extend(of(Class::Tag).zip(prices).map(|(tag, price)| Object {
+            tag_price: Some(price),
             signal_colour: colour::is_signal(photo, tag.area),
             ..tag.object()
         }));

@@ -61,6 +61,11 @@ impl Embeddings {
         }
     }
 
+    /// How alike two of the pictures are.
+    pub fn cosine(&self, one: usize, other: usize) -> f32 {
+        self.pictures[one].dot(&self.pictures[other])
+    }
+
     pub fn opinion(&self, pack: &Embedding) -> Opinion<'_> {
         let centred = pack.plus(-1.0, &self.mean_pack).unit();
         let cosines: Vec<f32> = self.pictures.iter().map(|picture| centred.dot(picture)).collect();

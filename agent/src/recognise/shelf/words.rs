@@ -8,8 +8,6 @@ use rebound_agent_protocol::frame::Failure;
 use rebound_agent_protocol::manifest::Resize;
 
 use super::area::Area;
-use super::{cents, digits};
-use crate::recognise::classifier::rounded;
 use crate::recognise::found::Word;
 use crate::recognise::shelf_text::ShelfText;
 use crate::recognise::shelf_text::geometry::Rectangle;
@@ -23,16 +21,10 @@ const SPACE: u32 = 8;
 const MARGIN: f32 = 0.08;
 /// Maximum number of tags that are read on one photo. The surest come first.
 const MAX_TAGS: usize = 120;
-/// Maximum number of lines to read on each tag, the tallest first. The price is among them.
+/// Maximum number of lines to read on each tag, the tallest first.
 const LINES_OF_TAG: usize = 3;
 /// Nobody can read a line that is lower than this, in pixels of the photo.
 const MIN_LINE_HEIGHT: f32 = 7.0;
-/// A price that was found by its ink is made wider by this factor: the reader then confuses fewer narrow digits.
-const PRICE_STRETCH: f32 = 1.3;
-/// It counts only with this confidence. No price is better than a wrong one.
-const PRICE_CONFIDENCE: f32 = 0.87;
-/// A price that the detector's line gave with this confidence is not read again.
-const READ_ONCE_FROM: f64 = 0.97;
 
 /// A tag on a sheet.
 #[derive(Clone, Copy, Debug)]
@@ -100,10 +92,7 @@ pub fn on_tags(text: &mut ShelfText, photo: &RgbImage, tags: &[Area]) -> Result<
             let own = lines
                 .iter()
                 .filter(|line| tag.on_sheet.contains(line.centre()) && line.height() >= least);
-            let mut own = text.read(&sheet, own.take(LINES_OF_TAG).copied(), None)?;
-            mend_price(text, &sheet, tag.on_sheet, &mut own)?;
-            for mut word in own {
-                cents::part(&mut word, &sheet);
+            for mut word in text.read(&sheet, own.take(LINES_OF_TAG).copied(), None)? {
                 word.corners = word.corners.map(|corner| tag.back(corner));
                 words.push(word);
             }
@@ -112,72 +101,24 @@ pub fn on_tags(text: &mut ShelfText, photo: &RgbImage, tags: &[Area]) -> Result<
     Ok(words)
 }
 
-/// Reads the price where the tag's ink shows it, and puts it in place of what the detector made of that print.
-fn mend_price(
-    text: &mut ShelfText,
-    sheet: &RgbImage,
-    tag: Area,
-    words: &mut Vec<Word>,
-) -> Result<(), Failure> {
-    let picture = tag.cut(sheet, tag.width() as u32, tag.height() as u32, Resize::Bilinear);
-    let Some(Area(edges)) = digits::find(&picture) else {
-        return Ok(());
-    };
-    let ink = Area(std::array::from_fn(|side| edges[side] + tag.0[side % 2]));
-    // The detector's boxes have such a margin, and the report compares their heights.
-    let line = ink.grown(ink.height() / 4.0);
-    let around = |word: &Word| {
-        let corners = word
-            .corners
-            .map(|[x, y]| Area([x, y, x, y].map(|edge| edge as f32)));
-        corners.into_iter().fold(corners[0], Area::with)
-    };
-    let is_on_ink = |word: &Word| around(word).within(ink).size() > 0.3 * ink.size().min(around(word).size());
-    // Taller print is the price. A longer line has more to say, such as a currency or a unit. A sure one is enough.
-    let is_better = |word: &Word| {
-        let length = around(word).width() / line.width();
-        let is_whole = length > 1.3 || (length > 0.85 && word.confidence >= READ_ONCE_FROM);
-        around(word).height() > 1.5 * line.height() || (is_on_ink(word) && is_whole)
-    };
-    if words.iter().any(is_better) {
-        return Ok(());
-    }
-    let tight = ink.grown(ink.height() / 10.0);
-    let (width, height) = ((tight.width() * PRICE_STRETCH) as u32, tight.height() as u32);
-    let (read, confidence) = text.read_line(&tight.cut(sheet, width, height, Resize::Bicubic))?;
-    let is_number = read.len() > 1
-        && read
-            .chars()
-            .all(|sign| sign.is_ascii_digit() || ".,".contains(sign));
-    if is_number && confidence >= PRICE_CONFIDENCE {
-        words.retain(|word| !is_on_ink(word));
-        let [left, top, right, bottom] = line.0.map(|edge| edge.round() as i32);
-        words.push(Word {
-            text: read,
-            confidence: rounded(confidence),
-            corners: [[left, top], [right, top], [right, bottom], [left, bottom]],
-        });
-    } else if words.iter().filter(|word| is_on_ink(word)).count() == 1 {
-        // Cents without the digits before them would pass for the price.
-        words.retain(|word| !is_on_ink(word) || around(word).0[0] < ink.0[0] + ink.height() / 4.0);
-    }
-    Ok(())
-}
-
-/// The words outside the `skipped` areas. With a `budget`, reading stops after about that many letters; the tallest
-/// lines come first.
+/// The words outside the `skipped` areas. With a `budget`, reading stops after about that many letters. Lines on the
+/// `contested` packs come first, and then the tallest.
 pub fn elsewhere(
     text: &mut ShelfText,
     photo: &RgbImage,
     skipped: &[Area],
+    contested: &[Area],
     budget: Option<u32>,
 ) -> Result<Vec<Word>, Failure> {
     if budget == Some(0) {
         return Ok(Vec::new());
     }
-    let mut lines = text.lines(photo)?;
-    lines.retain(|line| !skipped.iter().any(|area| area.contains(line.centre())));
-    text.read(photo, tallest_first(lines), budget)
+    let is_on = |areas: &[Area], line: &Rectangle| areas.iter().any(|area| area.contains(line.centre()));
+    let (first, mut others): (Vec<_>, Vec<_>) = tallest_first(text.lines(photo)?)
+        .into_iter()
+        .partition(|line| is_on(contested, line));
+    others.retain(|line| !is_on(skipped, line));
+    text.read(photo, [first, others].concat(), budget)
 }
 
 fn tallest_first(mut lines: Vec<Rectangle>) -> Vec<Rectangle> {

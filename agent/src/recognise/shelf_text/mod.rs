@@ -115,11 +115,6 @@ impl ShelfText {
         self.read_by_stage(photo, lines, budget, &mut |_| ())
     }
 
-    /// The text of a picture that shows one line, and the reader's confidence from 0 to 1.
-    pub fn read_line(&mut self, line: &RgbImage) -> Result<(String, f32), Failure> {
-        self.reader.read(line)
-    }
-
     fn read_by_stage(
         &mut self,
         photo: &RgbImage,

@@ -8,13 +8,14 @@ use rebound_insight::review::{Estimate, Help, Mistake, Status};
 /// A lower coverage is shown. Chance moves it by a few points.
 const COVERAGE_FULL: f64 = 0.9;
 
-/// Such as "31.0% (26.5 to 35.5), answers: 300".
-pub(super) fn words(estimate: Estimate) -> String {
+/// Such as "31.0% (26.5 to 35.5), answers: 300". If some checks are open, the estimate is only a lower bound.
+pub(super) fn words(estimate: Estimate, has_open: bool) -> String {
     let Estimate { answers, unclear, .. } = estimate;
     let mut text = match [estimate.value, estimate.low, estimate.high].map(|end| end.map(|end| end * 100.0)) {
         _ if estimate.status == Status::Unchecked => "unchecked".to_owned(),
         [Some(value), Some(low), Some(high)] => {
-            format!("{value:.1}% ({low:.1} to {high:.1}), answers: {answers}")
+            let bound = if has_open { "at least " } else { "" };
+            format!("{bound}{value:.1}% ({low:.1} to {high:.1}), answers: {answers}")
         }
         _ => format!("too few answers: {answers}"),
     };

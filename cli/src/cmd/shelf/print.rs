@@ -31,7 +31,7 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
     if !report.actions.is_empty() {
         out.line("")?;
         out.table(&mut actions(report))?;
-    } else if report.complete || report.is_partial() {
+    } else if (report.complete || report.is_partial()) && !report.has_open_gaps() {
         let texts = report.language.texts();
         out.line("")?;
         out.line(if report.all_checked {
@@ -39,6 +39,10 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
         } else {
             texts.not_all_checked
         })?;
+    }
+    if !report.gaps.is_empty() {
+        out.line("")?;
+        out.table(&mut gaps(report))?;
     }
     if !report.questions.is_empty() {
         out.line("")?;
@@ -128,6 +132,29 @@ fn actions(report: &Report) -> Table {
 }
 
 /// The questions, each with the likeliest of its places.
+fn gaps(report: &Report) -> Table {
+    let mut table = Table::new(
+        &["GAPS TO REFILL", "TAG", "PHOTO", "SHELF", "ANSWER", "ID"].map(|title| (title, Align::Left)),
+    );
+    for gap in &report.gaps {
+        let likeliest = gap
+            .proposals
+            .iter()
+            .find(|proposal| gap.confirmed().is_none_or(|sku| sku == proposal.sku));
+        let product = likeliest.and_then(|proposal| report.product(&proposal.sku));
+        let price = gap.tag.as_ref().and_then(|tag| tag.reading());
+        table.row([
+            &product.map_or_else(|| gap.text.clone(), |product| format!("Perhaps {}", product.name)),
+            &price.map_or_else(|| "-".to_owned(), |price| price.to_string()),
+            &file(report, Some(gap.region.photo)),
+            &shelf(report, Some(gap.region)),
+            answered(gap.answer.as_ref()),
+            likeliest.map_or(&gap.id, |proposal| &proposal.id),
+        ]);
+    }
+    table
+}
+
 fn questions(report: &Report) -> Table {
     let mut table = Table::new(&[
         ("QUESTIONS", Align::Left),
@@ -276,8 +303,11 @@ fn doubts(report: &Report) -> Vec<String> {
         let why = (texts.why_no_price)(price.why);
         match price.seen {
             Some(seen) if price.why == WhyNoPrice::FarFromAgreed => doubts.push(clean(&format!(
-                "Not checked: the price of {} {}, {seen} and not {}. {why}.",
-                price.sku, price.name, price.agreed
+                "Not checked: the price of {} {}, {} and not {}. {why}.",
+                price.sku,
+                price.name,
+                texts.reading(seen, price.cents_unread),
+                price.agreed
             ))),
             _ => *prices.entry(why).or_default() += 1,
         }

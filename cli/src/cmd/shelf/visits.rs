@@ -100,7 +100,7 @@ pub struct AddArgs {
     #[arg(long, value_name = "PHOTO")]
     replaces: Option<String>,
     /// What the photos show [default: the main shelf, unless they show too little of it]
-    #[arg(long, value_parser = SceneKind::NAMED.map(SceneKind::name))]
+    #[arg(long, value_parser = SceneKind::LABELS)]
     scene: Option<String>,
 }
 

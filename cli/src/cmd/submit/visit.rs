@@ -37,7 +37,7 @@ pub struct VisitArgs {
     #[arg(long, value_name = "PHOTO", requires = "visit")]
     replaces: Option<String>,
     /// What the photos show [default: the main shelf, unless they show too little of it]
-    #[arg(long, value_parser = SceneKind::NAMED.map(SceneKind::name), requires = "visit")]
+    #[arg(long, value_parser = SceneKind::LABELS, requires = "visit")]
     scene: Option<String>,
 }
 

@@ -42,6 +42,8 @@ pub struct ShelfScore {
     /// How often names are right, by their confidence.
     pub calibration: Vec<Band>,
     pub prices: Readings,
+    /// The same, if a whole part with unread cents counts as a price.
+    pub stated_prices: Readings,
     /// What reports say of the must-stock products that are on their photo, and of those that are not.
     pub present: Verdicts,
     pub absent: Verdicts,
@@ -221,6 +223,8 @@ impl ShelfScore {
         }
         for (label, find) in tags.truth {
             let Some(price) = label.price else { continue };
+            let stated = find.map(|find| Some(shelf.tags[find].reading()?.distance(price).0));
+            self.stated_prices.add(Some(0), stated);
             let read = find.map(|find| shelf.tags[find].price);
             if self.prices.add(Some(price), read) != Some(true)
                 && let Some(read) = read
@@ -390,6 +394,17 @@ impl ShelfScore {
         row("prices: right", prices.right, prices.labelled);
         row("prices: wrong", prices.wrong, prices.labelled);
         row("prices: tag found, not read", prices.unread, prices.labelled);
+        let stated = self.stated_prices;
+        row(
+            "prices: right, with or without cents",
+            stated.right,
+            stated.labelled,
+        );
+        row(
+            "stated prices: right as far as stated",
+            stated.right,
+            stated.right + stated.wrong,
+        );
         let (present, absent) = (self.present, self.absent);
         row(
             "claims of \"missing\": false",

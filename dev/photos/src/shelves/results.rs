@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use rebound_shelf::teaching::TaughtCrop;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -25,6 +26,9 @@ pub struct Recorded {
     /// The products of which the gallery had a crop.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub taught: BTreeSet<String>,
+    /// The crops that a played person has taught.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crops: Vec<TaughtCrop>,
 }
 
 /// Reads the results for the photos of `set`, and skips all others. Of several for one photo, the last counts.

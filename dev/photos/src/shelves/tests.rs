@@ -148,7 +148,9 @@ fn lists_have_the_photos_products_and_three_that_are_surely_absent() {
     let list = list(1);
     assert_eq!((list.present.join(" "), list.absent.len()), ("1 2".to_owned(), 3));
 
-    let mut report = report("a b.png", &json!({}), &BTreeSet::new(), &Index::new(catalogue()));
+    let recorded =
+        serde_json::from_value(json!({"photo": "a b.png", "result": {}})).expect("a line of results");
+    let mut report = report("a b.png", &recorded, &Index::new(catalogue()));
     let claim =
         |sku: &String| json!({"id": sku, "priority": 1, "task": "place", "sku": sku, "name": "", "text": ""});
     report.actions =

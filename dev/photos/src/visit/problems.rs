@@ -125,6 +125,7 @@ impl Problem {
                 stand.is_too_cheap = seen < agreed.0;
                 // A price is above 0.
                 (seen > 0).then_some(Task::CorrectPrice {
+                    cents_unread: false,
                     seen: stand.price,
                     agreed,
                 })?

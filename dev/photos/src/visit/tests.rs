@@ -98,7 +98,7 @@ fn actions_follow_from_what_stands_where() {
                     assert_eq!(planned[&*action.sku], shelf - 1);
                     moved.insert(action.sku.as_str());
                 }
-                Task::CorrectPrice { seen, agreed } => assert_ne!(seen, agreed),
+                Task::CorrectPrice { seen, agreed, .. } => assert_ne!(seen, agreed),
             }
             *kinds.entry(score::kind(&action.task)).or_insert(0) += 1;
         }

@@ -132,6 +132,7 @@ impl Batch {
                 counted,
                 is_counted: true,
                 recognised: None,
+                confidence: None,
                 candidates: Vec::new(),
                 reply: None,
             };
@@ -159,6 +160,11 @@ impl Batch {
                 .nth(pick.nth)?;
             Some(Draw {
                 scene: pack.scene,
+                confidence: pack
+                    .recognised
+                    .as_ref()
+                    .filter(|name| name.sku.is_some())
+                    .map(|name| name.confidence),
                 recognised: pack
                     .recognised
                     .as_ref()

@@ -1,6 +1,6 @@
 //! Which draws count in a period, and with what weight. Start with [`Census`].
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use rebound_shelf::visit::SceneKind;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ pub(super) struct Part {
     /// Its facings, or 1 for a must-stock product that was found.
     pub size: u64,
     mark: u32,
+    category: u32,
 }
 
 fn section_mark(category: u32, scene: u32) -> u32 {
@@ -68,7 +69,7 @@ pub(super) fn walk(
                     words.load(
                         file,
                         Table::Products,
-                        [Product].into_iter(),
+                        [Product, Category].into_iter(),
                         &["own", "must_stock", "status", "in_doubt"],
                     )?,
                 ],
@@ -96,6 +97,7 @@ fn add_sections(parts: &mut Vec<Part>, shares: &Rows, rows: std::ops::Range<usiz
             subject: Subject::Facing,
             size: facings(row),
             mark,
+            category: shares.code(Category, row),
         });
     }
     parts.dedup_by_key(|part| part.mark);
@@ -110,6 +112,7 @@ fn add_checks(parts: &mut Vec<Part>, products: &Rows, rows: std::ops::Range<usiz
                 subject: Subject::Finding,
                 size,
                 mark: product_mark(products.code(Product, row)),
+                category: products.code(Category, row),
             });
         }
     }
@@ -153,9 +156,20 @@ pub struct Tally {
     findings: Vec<Weighted>,
     /// By subject, the part of the period that clear answers stand for. Findings without a pack are left out.
     pub(super) coverage: [f64; 2],
+    /// The categories that have further answers, because they were reviewed alone. These speak for no other category.
+    #[serde(default)]
+    pub(super) categories: BTreeMap<String, Tally>,
 }
 
 impl Tally {
+    /// The answers for a slice of the period.
+    pub(super) fn of(&self, slice: &[(Dimension, String)]) -> &Tally {
+        let category = slice.iter().find(|(by, _)| *by == Category);
+        category
+            .and_then(|(_, name)| self.categories.get(name))
+            .unwrap_or(self)
+    }
+
     /// The part of a slice's findings that has packs to review.
     pub(super) fn with_packs(&self, slice: &[(Dimension, String)]) -> f64 {
         let (mut part, mut all) = (0.0, 0.0);
@@ -177,8 +191,8 @@ pub struct Census {
     words: Dictionaries,
     /// By store.
     marks: Vec<Marks>,
-    /// How many facings count, and how many findings.
-    sizes: [u64; 2],
+    /// How many facings count, and how many findings, by the code of their category.
+    sizes: BTreeMap<u32, [u64; 2]>,
     draws: Vec<Weighted>,
 }
 
@@ -216,7 +230,7 @@ impl Census {
                 .iter()
                 .filter(|part| counted.is_first(part.mark) && part.size > 0)
             {
-                sizes[part.subject as usize] += part.size;
+                sizes.entry(part.category).or_default()[part.subject as usize] += part.size;
                 for &(_, draw) in own.iter().filter(|(mark, _)| *mark == part.mark) {
                     let known = visit
                         .words
@@ -252,8 +266,46 @@ impl Census {
         (strata.map(Vec::from).collect(), sizes)
     }
 
-    /// Weighs the answers. Those behind a draw without an answer do not count yet: somebody has chosen them.
+    /// The part of the period that counts in this category.
+    pub fn of_category(&self, name: &str) -> Census {
+        let mut sizes = self.sizes.clone();
+        sizes.retain(|code, _| self.words.0[Category as usize].words[*code as usize] == name);
+        let draws = self
+            .draws
+            .iter()
+            .filter(|weighted| weighted.draw.counted.category == name);
+        Census {
+            sizes,
+            draws: draws.cloned().collect(),
+            ..Census::default()
+        }
+    }
+
+    /// Weighs the answers.
     pub fn tally(&self) -> Tally {
+        let mut tally = self.tally_in_turn();
+        let answered = self
+            .draws
+            .iter()
+            .map(|weighted| &weighted.draw)
+            .filter(|draw| draw.is_answered());
+        for name in BTreeSet::from_iter(answered.map(|draw| &draw.counted.category)) {
+            let own = self.of_category(name).tally_in_turn();
+            if own.answers.len()
+                > tally
+                    .answers
+                    .iter()
+                    .filter(|answer| answer.draw.counted.category == *name)
+                    .count()
+            {
+                tally.categories.insert(name.clone(), own);
+            }
+        }
+        tally
+    }
+
+    /// Answers behind a draw without an answer do not count yet: somebody has chosen them.
+    fn tally_in_turn(&self) -> Tally {
         let is_finding = |one: &&Weighted| one.draw.subject == Subject::Finding && one.draw.is_counted;
         let mut tally = Tally {
             findings: self.draws.iter().filter(is_finding).cloned().collect(),
@@ -276,7 +328,8 @@ impl Census {
             for &one in &asked[..answered] {
                 let weight = f64::max(least, one.weight * asked.len() as f64 / answered as f64);
                 if one.draw.is_counted && !one.draw.is_unclear() {
-                    tally.coverage[at] += weight / (self.sizes[at] as f64 * with_packs[at]);
+                    tally.coverage[at] += weight
+                        / (self.sizes.values().map(|sizes| sizes[at]).sum::<u64>() as f64 * with_packs[at]);
                 }
                 tally.answers.push(Weighted {
                     weight,

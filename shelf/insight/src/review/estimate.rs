@@ -139,9 +139,16 @@ impl Estimate {
 }
 
 /// For each figure of [`View::Accuracy`]: the label under which a facing counts, and whether the recogniser was right.
-fn scores(draw: &Draw) -> [(Option<&Label>, bool); 3] {
+fn scores(draw: &Draw) -> [(Option<&Label>, bool); 5] {
     let (name, [product, brand]) = (draw.recognised.as_ref(), draw.hits());
-    [(name, product), (name, brand), (draw.truth(), brand)]
+    let named = name.filter(|name| !name.product.is_empty());
+    [
+        (name, product),
+        (name, brand),
+        (draw.truth(), brand),
+        (named, product),
+        (draw.truth(), named.is_some()),
+    ]
 }
 
 impl View {
@@ -155,15 +162,26 @@ impl Scan {
     /// Adds the answers of one of [`Scan::periods`].
     pub fn add_tally(&mut self, span: &Span, tally: Tally) {
         let (period, plan) = (self.plan.period_of(span.first), &self.plan);
-        let counts = |one: &&Weighted| one.draw.subject == Subject::Facing && !one.draw.is_unclear();
-        for one in tally
-            .answers
-            .iter()
-            .filter(|_| plan.view == View::Accuracy)
-            .filter(counts)
+        let by_category = plan.uses(Dimension::Category);
+        let all = [&tally]
+            .into_iter()
+            .chain(tally.categories.values())
+            .filter(|_| plan.view == View::Accuracy);
+        let answers = all.flat_map(|part| part.answers.iter().map(move |answer| (part, answer)));
+        for (part, one) in
+            answers.filter(|(_, answer)| answer.draw.subject == Subject::Facing && !answer.draw.is_unclear())
         {
             for (figure, (name, is_right)) in scores(&one.draw).into_iter().enumerate() {
-                let Some(name) = name.filter(|name| one.matches(name, &plan.filters)) else {
+                let source = |name: &Label| {
+                    tally
+                        .categories
+                        .get(&name.category)
+                        .filter(|_| by_category)
+                        .unwrap_or(&tally)
+                };
+                let Some(name) =
+                    name.filter(|name| one.matches(name, &plan.filters) && std::ptr::eq(source(name), part))
+                else {
                     continue;
                 };
                 let mut codes = Codes::default();
@@ -194,9 +212,9 @@ impl Scan {
             .chain(&mut answer.changes)
             .filter(|_| !matches!(plan.view, View::Prices | View::Gaps | View::Repeated))
         {
-            let tally = self.tallies.get(&row.period).unwrap_or(&nothing);
             let mut slice = plan.filters.clone();
             slice.extend(plan.by.iter().map(|by| (*by, row.key[by.name()].clone())));
+            let tally = self.tallies.get(&row.period).unwrap_or(&nothing).of(&slice);
             let accuracy = |at: usize| {
                 Estimate::new(tally, Subject::Facing, |one| {
                     let (name, is_right) = scores(&one.draw)[at];
@@ -220,6 +238,8 @@ impl Scan {
                     "accuracy" => accuracy(0).scaled(0.0, 1.0),
                     "brand_accuracy" => accuracy(1).scaled(0.0, 1.0),
                     "brand_recall" => accuracy(2).scaled(0.0, 1.0),
+                    "names_right" => accuracy(3).scaled(0.0, 1.0),
+                    "packs_named" => accuracy(4).scaled(0.0, 1.0),
                     "availability" | "out_of_stock" if has_older => Estimate::default(),
                     "availability" | "availability_at_least" => {
                         confirmed.scaled(plain * (1.0 - with_packs), plain * with_packs)
@@ -238,7 +258,9 @@ impl Scan {
         }
         if plan.view == View::Accuracy {
             answer.mistakes = Some(mistakes(
-                self.tallies.values().flat_map(|tally| &tally.answers),
+                self.tallies
+                    .values()
+                    .flat_map(|tally| &tally.of(&plan.filters).answers),
                 &plan.filters,
             ));
         }

@@ -81,6 +81,9 @@ pub struct Draw {
     pub(super) is_counted: bool,
     /// What the recogniser called a facing; `None`: somebody has added it.
     pub(super) recognised: Option<Label>,
+    /// The confidence of that name before calibration, if it is a product's.
+    #[serde(default)]
+    pub(super) confidence: Option<u8>,
     /// The likeliest products.
     pub(super) candidates: Vec<String>,
     pub(super) reply: Option<Reply>,
@@ -241,6 +244,13 @@ impl Draw {
     /// Takes the answer back.
     pub fn undo(&mut self) {
         self.reply = None;
+    }
+
+    /// The confidence of the recogniser's name, and whether the reviewer has found it right.
+    pub fn checked_name(&self) -> Option<(u8, bool)> {
+        self.confidence
+            .filter(|_| self.is_answered() && !self.is_unclear())
+            .map(|confidence| (confidence, self.hits()[0]))
     }
 
     /// True if it has an answer.

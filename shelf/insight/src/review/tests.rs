@@ -26,6 +26,8 @@ struct Visit {
 }
 
 struct World {
+    /// The stores take turns in these.
+    categories: &'static [&'static str],
     /// An index is the visit's id.
     visits: Vec<Visit>,
     blank: Report,
@@ -44,6 +46,7 @@ impl World {
             ..Product::default()
         };
         World {
+            categories: &["Tea"],
             visits: Vec::new(),
             blank: serde_json::from_value(blank).unwrap(),
             catalogue: Catalogue {
@@ -60,7 +63,7 @@ impl World {
         report
             .shares
             .extend(BRANDS.into_iter().enumerate().map(|(at, brand)| Share {
-                category: "Tea".into(),
+                category: self.categories[id % self.categories.len()].into(),
                 kind: ShareKind::Brand,
                 name: brand.into(),
                 facings: Ratio {
@@ -94,7 +97,7 @@ impl World {
                 counted_as: ItemRef { photo: 0, index: 0 },
                 is_counted: true,
                 in_shares: true,
-                category: "Tea".into(),
+                category: self.categories[id % self.categories.len()].into(),
                 scene: SceneKind::Main,
                 recognised: Some(name.clone()),
                 name,
@@ -159,7 +162,12 @@ impl World {
 
     /// A view of the first brand.
     fn ask(&self, view: View) -> Answer {
-        let query = serde_json::from_value(json!({"period": "month", "brand": "a"})).unwrap();
+        self.ask_of(view, None)
+    }
+
+    fn ask_of(&self, view: View, category: Option<&str>) -> Answer {
+        let query =
+            serde_json::from_value(json!({"period": "month", "brand": "a", "category": category})).unwrap();
         let mut scan = Scan::new(view, query, november(30)).unwrap();
         let days = Days::from_iter(self.days.keys().map(|day| (*day, DayFiles::default())));
         for (step, _) in scan.spans(&days).iter().flat_map(|span| span.steps()) {
@@ -429,4 +437,33 @@ fn a_draw_has_the_stored_name_although_its_lesson_is_undone() {
             .map(|pack| [pack.name.sku.as_deref(), pack.name.brand.as_deref()]),
     );
     assert_eq!(names, [[Some("a"); 2]]);
+}
+
+#[test]
+fn a_category_that_is_reviewed_alone_speaks_only_for_itself() {
+    let mut world = World {
+        categories: &["Tea", "Jam", "Jam", "Jam"],
+        catalogue: Catalogue::default(),
+        ..World::new()
+    };
+    world.visit(2, 40, &[[0, 0]; 3]);
+    world.draw(november(2), 1);
+    let open = world.census().of_category("Tea").open();
+    assert_eq!(open.len(), 30);
+    let draws = &mut world.days.get_mut(&november(2)).unwrap().2.draws;
+    for draw in draws.iter_mut().filter(|draw| open[..25].contains(&draw.id)) {
+        draw.answer(Verdict::Product, ["a", ""], &world.catalogue, "reviewer", 0)
+            .unwrap();
+        assert_eq!(draw.checked_name(), Some((90, true)));
+    }
+    let figure = world.ask_of(View::Accuracy, Some("Tea")).rows[0].figures["names_right"];
+    assert_eq!(
+        (
+            figure.of,
+            figure.review.unwrap().value,
+            figure.review.unwrap().coverage
+        ),
+        (25, Some(1.0), Some(1.0))
+    );
+    assert_eq!(world.share().1.value, None);
 }

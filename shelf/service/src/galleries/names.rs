@@ -42,7 +42,9 @@ impl Galleries {
         let (mut pictures, crops) = orders(self.pictures.used(&key.0).await?);
         pictures.extend(self.names(&key.0, pictures.len()).await?);
         Ok(Some(v1::BuildGallery {
-            basis: Basis::of(version, &pictures, crops.is_empty()).to_json().into(),
+            basis: Basis::of(version, pointer.basis.catalogue, &pictures, crops.is_empty())
+                .to_json()
+                .into(),
             previous: pointer.gallery.digest,
             pictures,
             layered: true,

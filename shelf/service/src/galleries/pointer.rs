@@ -31,6 +31,8 @@ const PROBLEMS_LOGGED: usize = 20;
 pub(super) struct Basis {
     /// See [`Pictures::version`](crate::pictures::Pictures::version).
     version: u64,
+    /// The catalogue's revision, which is a part of that version. Earlier builds have left it at 0.
+    pub catalogue: u64,
     /// A hash of the list. An import that changes only prices changes the version, but not this.
     list: String,
     /// False if crops of that version were still uncut.
@@ -38,7 +40,7 @@ pub(super) struct Basis {
 }
 
 impl Basis {
-    pub fn of(version: u64, pictures: &[v1::GalleryPicture], is_whole: bool) -> Basis {
+    pub fn of(version: u64, catalogue: u64, pictures: &[v1::GalleryPicture], is_whole: bool) -> Basis {
         let mut hash = Sha256::new();
         for picture in pictures {
             hash.update(picture.encode_length_delimited_to_vec());
@@ -46,6 +48,7 @@ impl Basis {
         let list = hex::encode(hash.finalize());
         Basis {
             version,
+            catalogue,
             list,
             is_whole,
         }
@@ -53,6 +56,13 @@ impl Basis {
 
     pub fn is_current(&self, version: u64) -> bool {
         self.is_whole && self.version >= version
+    }
+
+    /// True if more than the catalogue has changed, up to this version and this revision of the catalogue.
+    pub fn lacks_lessons(&self, version: u64, catalogue: u64) -> bool {
+        !self.is_current(version)
+            && (!self.is_whole || self.version + catalogue != version + self.catalogue)
+            && version > catalogue
     }
 
     pub fn has_list_of(&self, other: &Basis) -> bool {
@@ -74,6 +84,15 @@ pub(super) struct Pointer {
 impl Galleries {
     pub(super) async fn pointer(&self, key: &Key) -> Result<Option<Pointer>, NodeError> {
         self.open(&key.0, &document(key)).await
+    }
+
+    /// Those of all galleries of an environment.
+    pub(super) async fn bases(&self, environment: &str) -> Result<Vec<Basis>, NodeError> {
+        let all = self.documents.list(environment, GALLERY).await?;
+        Ok(all
+            .iter()
+            .filter_map(|(.., document)| serde_json::from_str(&document.note).ok())
+            .collect())
     }
 
     async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, NodeError> {

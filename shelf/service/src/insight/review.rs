@@ -1,4 +1,4 @@
-//! The calls of reviewers. Their answers change no report, and teach the recogniser nothing.
+//! The calls of reviewers. Their answers change no name. They calibrate the confidence of names in later visits.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use rebound_proto::v1;
 use rebound_service::{ApiError, CallContext, ErrorCode};
 
 use super::turn;
+use crate::experience::note_review;
 use crate::facts::{BATCHES_MAX, CUT_AT_ONCE, first_reviewable, refusal};
 use crate::service::ShelfService;
 use crate::shelf::date;
@@ -58,7 +59,11 @@ pub(super) async fn next_draws(
     let mut open = Vec::<DrawId>::new();
     if let Some(span) = scan.periods(&days).pop() {
         let turn = Arc::new(turn(facts, environment).await?);
-        open = facts.census(environment, &span, &turn, |_| true).await?.open();
+        let census = facts.census(environment, &span, &turn, |_| true).await?;
+        open = match request.category.as_str() {
+            "" => census.open(),
+            category => census.of_category(category).open(),
+        };
     }
     let (next, mut draws) = (&open[..open.len().min(DRAWS_MAX)], Vec::<Draw>::new());
     let head = &next[..next.len().min(CUT_AT_ONCE)];
@@ -108,7 +113,7 @@ pub(super) async fn answer_draw(
         service.host.wall_us(),
     );
     let _writing = facts.writing.lock(environment).await;
-    let edit = facts.edit_sample(environment, id.day, |sample, _| -> Result<(), ApiError> {
+    let edit = facts.edit_sample(environment, id.day, |sample, _| -> Result<Draw, ApiError> {
         let draw = sample
             .draws
             .iter_mut()
@@ -120,9 +125,16 @@ pub(super) async fn answer_draw(
                 .map_err(refusal)?,
             None => draw.undo(),
         }
-        Ok(())
+        Ok(draw.clone())
     });
-    edit.await??;
+    let draw = edit.await??;
+    note_review(
+        &service.documents,
+        environment,
+        &draw,
+        service.node.status().status.now.0,
+    )
+    .await?;
     service.audit(call, "Insight/AnswerDraw", "");
     Ok(v1::AnswerDrawReply {})
 }

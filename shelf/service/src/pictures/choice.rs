@@ -8,7 +8,7 @@ use rebound_shelf::catalogue::PICTURES_MAX;
 use rebound_shelf::look::Look;
 
 use super::{Learnt, SHARDS};
-use crate::pictures::variety::{CROPS_MAX, varied};
+use rebound_shelf::teaching::variety::{CROPS_MAX, varied};
 
 /// Maximum number of learnt pictures in one document. The reserve goes first, then the oldest.
 pub const IN_SHARD_MAX: usize = PICTURES_MAX / SHARDS as usize;

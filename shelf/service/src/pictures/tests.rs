@@ -2,7 +2,17 @@ use rebound_shelf::catalogue::Product;
 
 use super::choice::{IN_SHARD_MAX, choose};
 use super::*;
-use crate::pictures::variety::tests::appearance;
+
+/// Designs below 64 are unrelated. Each step of `shift` takes 1/256 from the likeness within a design.
+fn appearance(design: usize, shift: usize, quality: u8) -> Appearance {
+    let byte = |at: usize| (255 * ((at & design).count_ones() % 2) as u8) ^ u8::from(at < shift);
+    let look = Some(rebound_shelf::look::Look::new(1, std::array::from_fn(byte)));
+    Appearance {
+        look,
+        quality,
+        is_cut: false,
+    }
+}
 
 fn lesson(visit: u64, sku: &str, left: i32, crop: Crop) -> Learnt {
     let pack = Confirmed {

@@ -4,7 +4,7 @@ use futures_util::StreamExt as _;
 use rebound_core::limits::URI_BYTES_MAX;
 use rebound_core::query::VisitView;
 use rebound_core::reply::CommandError;
-use rebound_core::state::visits::{ANSWERS, ASKED};
+use rebound_core::state::visits::ANSWERS;
 use rebound_core::version::SUPERVISION;
 use rebound_proto::v1;
 use rebound_service::authz::{SUBMIT, allow};
@@ -17,9 +17,10 @@ use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 use super::corrections::{check_answer, correct, correction_of, follow_answer, picture_of};
 use super::invalid;
 use super::visits::reference;
-use crate::answers::{add_answer, read_list};
+use crate::answers::{change_list, read_list};
 use crate::pictures::key;
 use crate::service::ShelfService;
+use crate::teacher::Teacher;
 
 /// Longest remark of a rep, in bytes.
 const NOTE_BYTES_MAX: usize = 1_000;
@@ -31,7 +32,7 @@ const LIST_BYTES_MAX: usize = 128 << 10;
 /// Largest crop that comes with an answer, in bytes.
 const CROP_BYTES_MAX: usize = 1 << 20;
 
-/// The current report has the answer at once. Safe to repeat, also after it has failed half-way.
+/// The current report has the answer at once. Safe to repeat.
 pub(super) async fn answer(
     service: &ShelfService,
     call: &CallContext,
@@ -71,7 +72,7 @@ pub(super) async fn answer(
     let mut questions = report.iter().flat_map(|report| &report.questions);
     let Some(question) = questions.find(|question| question.id == *id) else {
         Box::pin(check_action(service, environment, &view, &answer)).await?;
-        add_answer(documents, &by, ANSWERS, &view, &answer).await?;
+        change_list(documents, &by, ANSWERS, &view, |said| said.add(&answer)).await?;
         return Ok(v1::AnswerReply::default());
     };
     let mut stored = None;
@@ -90,24 +91,31 @@ pub(super) async fn answer(
             correction = Box::pin(correction_of(service, &by, &view, &pack)).await?;
         }
     }
-    let pictures = &service.pictures;
-    let _turn = pictures.teaching.lock(&by.environment).await;
-    let (_, before) = read_list(documents, environment, ASKED, visit).await?;
-    check_room(&before.answers, &answer)?;
-    check_answer(call, &before, &answer)?;
-    let all = add_answer(documents, &by, ASKED, &view, &answer).await?;
-    pictures.learn(&by, visit, &question.sku, new.as_ref()).await?;
+    let mut teacher = Teacher::in_visit(service, &by, visit).await?;
+    let plan = &mut teacher.plan;
+    check_room(&plan.said.answers, &answer)?;
+    check_answer(call, &plan.said, &answer)?;
     // A pack is one product only, so it no longer teaches what the rep called it before.
-    for earlier in all.answers.iter().filter_map(|one| one.confirmed.as_ref()) {
+    for earlier in plan.said.answers.iter().flat_map(|earlier| &earlier.confirmed) {
         if answer
             .confirmed
             .as_ref()
             .is_some_and(|pack| contradicts(pack, earlier))
         {
-            pictures.learn(&by, visit, &earlier.sku, None).await?;
+            plan.confirmed.push((earlier.sku.clone(), None));
         }
     }
-    follow_answer(service, &by, &view, all, &before.lessons(), &answer, correction).await?;
+    if new.is_some()
+        || question.answer.is_some()
+        || plan.said.answers.iter().any(|earlier| earlier.action == *id)
+    {
+        plan.confirmed.push((question.sku.clone(), new.clone()));
+    }
+    plan.said.add(&answer);
+    if !view.row.record.archived {
+        follow_answer(plan, &answer, correction);
+    }
+    teacher.commit().await?;
     let learnt = new.map(|new| new.id).unwrap_or_default();
     Ok(v1::AnswerReply { learnt })
 }

@@ -1,5 +1,4 @@
-//! The calls that make, approve and undo corrections. A correction enters the visit's list before it teaches, and leaves
-//! it last. So each call is safe to repeat, also after it has failed half-way.
+//! The calls that make, approve and undo corrections. Each is safe to repeat.
 
 use rebound_core::state::visits::{ASKED, VisitRef};
 use rebound_core::version::{SUPERVISION, WHOLE_SHELF};
@@ -10,10 +9,11 @@ use rebound_service::{ApiError, CallContext, ErrorCode};
 use rebound_shelf::correction::{Correction, Label, Overruled};
 use rebound_shelf::visit::Answer;
 
-use crate::answers::{Said, change_list, read_list};
-use crate::lessons::{author_key, author_key_in, of_author, teach};
+use crate::answers::{Said, read_list};
+use crate::lessons::{author_key, author_key_in, of_author};
 use crate::pictures::Learnt;
 use crate::service::ShelfService;
+use crate::teacher::Teacher;
 
 mod answered;
 mod draft;
@@ -79,10 +79,10 @@ pub(super) async fn correct(
         .renew_catalogue(environment, &view, is_new_product)
         .await?;
 
-    let _turn = service.pictures.teaching.lock(&by.environment).await;
-    let (_, said) = read_list(documents, environment, ASKED, visit).await?;
-    check_room(&said, &new)?;
-    check_rank(call, &said, &new)?;
+    let mut teacher = Teacher::in_visit(service, &by, visit).await?;
+    let said = &mut teacher.plan.said;
+    check_room(said, &new)?;
+    check_rank(call, said, &new)?;
     let mut learnt = Vec::new();
     if said
         .answers
@@ -92,28 +92,19 @@ pub(super) async fn correct(
         learnt = service.pictures.all_learnt(environment).await?;
     }
     let last_job = view.jobs.last().map(|job| job.id.0);
-    let said = change_list(documents, &by, ASKED, &view, |said| {
-        add(said, &new, &learnt, last_job)
-    })
-    .await?;
+    add(said, &new, &learnt, last_job);
+    let overruled = said
+        .corrections
+        .iter()
+        .flat_map(|correction| &correction.overruled);
+    let packs = overruled.flat_map(|earlier| &earlier.answer.confirmed);
+    teacher
+        .plan
+        .confirmed
+        .extend(packs.map(|pack| (pack.sku.clone(), None)));
+    teacher.plan.known = other_lessons(said, &new.id);
+    teacher.commit().await?;
     service.reports.revise_soon(environment, visit).await;
-    for correction in &said.corrections {
-        for one in &correction.overruled {
-            if let Some(pack) = &one.answer.confirmed {
-                service.pictures.learn(&by, visit, &pack.sku, None).await?;
-            }
-        }
-    }
-    teach(
-        &service.documents,
-        &service.pictures,
-        &by,
-        visit,
-        &said,
-        &other_lessons(&said, &new.id),
-        &[],
-    )
-    .await?;
     Ok(lists::correction(&new))
 }
 
@@ -129,30 +120,20 @@ pub(super) async fn approve_correction(
     if view.row.record.archived {
         return Err(too_old());
     }
-    let approve = |said: &mut Said| {
-        for one in said
-            .corrections
-            .iter_mut()
-            .filter(|one| one.id == id && one.approved_by.is_none())
-        {
-            one.approved_by = Some(by.actor.clone());
-        }
-    };
-    let _turn = service.pictures.teaching.lock(&by.environment).await;
-    let said = change_list(&service.documents, &by, ASKED, &view, approve).await?;
-    let approved = said.corrections.iter().find(|one| one.id == id);
-    let approved = approved.ok_or_else(|| missing(format!("such correction of visit {}", view.row.id)))?;
-    teach(
-        &service.documents,
-        &service.pictures,
-        &by,
-        &view.row.id,
-        &said,
-        &other_lessons(&said, &id),
-        &[],
-    )
-    .await?;
-    Ok(lists::correction(approved))
+    let mut teacher = Teacher::in_visit(service, &by, &view.row.id).await?;
+    let correction = teacher
+        .plan
+        .said
+        .corrections
+        .iter_mut()
+        .find(|correction| correction.id == id);
+    let correction =
+        correction.ok_or_else(|| missing(format!("such correction of visit {}", view.row.id)))?;
+    correction.approved_by.get_or_insert(by.actor);
+    let approved = lists::correction(correction);
+    teacher.plan.known = other_lessons(&teacher.plan.said, &id);
+    teacher.commit().await?;
+    Ok(approved)
 }
 
 pub(super) async fn undo_correction(
@@ -185,52 +166,29 @@ pub(super) async fn undo_correction(
             "only its author or an operator may undo a correction",
         ));
     }
-    let ids = [id.clone()];
     let Some(view) = view else {
-        let _turn = service.pictures.teaching.lock(&by.environment).await;
-        teach(
-            &service.documents,
-            &service.pictures,
-            &by,
-            &visit,
-            &Said::default(),
-            &[],
-            &ids,
-        )
-        .await?;
+        let mut teacher = Teacher::begin(service, &by).await?;
+        (teacher.plan.visit, teacher.plan.undone) = (visit, vec![id]);
+        teacher.commit().await?;
         return Ok(v1::UndoCorrectionReply { revised: false });
     };
     service
         .reports
         .renew_catalogue(&by.environment, &view, false)
         .await?;
-    let _turn = service.pictures.teaching.lock(&by.environment).await;
-    let (_, mut said) = read_list(&service.documents, &by.environment, ASKED, &visit).await?;
-    let known = said.lessons();
-    for Overruled { answer, taught_by } in remove(&mut said, &id) {
+    let mut teacher = Teacher::in_visit(service, &by, &visit).await?;
+    for Overruled { answer, taught_by } in remove(&mut teacher.plan.said, &id) {
         if let (Some(pack), Some(author)) = (answer.confirmed, taught_by) {
             let mut picture = picture_of(service, &by, &view, &answer.action, pack, None).await?;
             picture.by = author;
-            service
-                .pictures
-                .learn(&by, &visit, &picture.pack.sku, Some(&picture))
-                .await?;
+            teacher
+                .plan
+                .confirmed
+                .push((picture.pack.sku.clone(), Some(picture)));
         }
     }
-    teach(
-        &service.documents,
-        &service.pictures,
-        &by,
-        &visit,
-        &said,
-        &known,
-        &ids,
-    )
-    .await?;
-    change_list(&service.documents, &by, ASKED, &view, |said| {
-        drop(remove(said, &id))
-    })
-    .await?;
+    teacher.plan.undone.push(id);
+    teacher.commit().await?;
     service.reports.revise_soon(&by.environment, &visit).await;
     Ok(v1::UndoCorrectionReply { revised: true })
 }

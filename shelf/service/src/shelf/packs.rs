@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use rebound_proto::{UploadUri, v1};
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::correction::Place;
+use rebound_shelf::teaching::{Agenda, GRID_MAX, Group, Mark};
 
 use super::search::product;
-use super::unknown_packs::lesson;
-use crate::pack_groups::grouping::{Group, groups};
-use crate::pack_groups::{Packs, kept_photos};
-use crate::pictures::variety::CROPS_MAX;
-use crate::pictures::{Learnt, key};
+use super::unknown_packs::{lesson, place_of};
+use crate::pack_groups::{Packs, kept_photos, marks};
+use crate::pictures::Learnt;
 use crate::service::ShelfService;
+use crate::teacher::Teacher;
 
 /// Maximum number of groups in a reply.
 const GROUPS_MAX: usize = 200;
@@ -29,13 +30,15 @@ pub(super) async fn pack_groups(
         0 => GROUPS_MAX,
         limit => GROUPS_MAX.min(limit as usize),
     };
-    let (packs, learnt, index) = tokio::try_join!(
+    let (is_learning, marks, packs, learnt, index) = tokio::try_join!(
+        service.galleries.lacks_lessons(environment),
+        marks::all(&service.documents, environment),
         service.doubts.recent(environment),
         service.pictures.all_learnt(environment),
         service.catalogues.newest_index(environment)
     )?;
     let _turn = service.doubts.turn.take(environment, 1).await;
-    let group = move || open_groups(&packs, learnt, index.catalogue(), limit);
+    let group = move || open_groups(&packs, learnt, &marks, index.catalogue(), limit, is_learning);
     Ok(service.threads.in_turn(environment, group).await?)
 }
 
@@ -43,31 +46,56 @@ pub(super) async fn pack_groups(
 fn open_groups(
     packs: &Packs,
     mut learnt: Vec<Learnt>,
+    marks: &[(Place, Mark)],
     catalogue: &Catalogue,
     limit: usize,
+    is_learning: bool,
 ) -> v1::PackGroupsReply {
     learnt.retain(|one| !one.is_orphan(catalogue));
-    let named = BTreeSet::from_iter(learnt.iter().map(|one| key(&one.pack)));
-    let taught = learnt.into_iter().filter(|one| !one.has_failed());
-    let taught = Vec::from_iter(taught.map(|one| one.appearance));
-    let open = packs.sightings.iter().filter(|one| !named.contains(&one.key));
-    let all = groups(open.map(|one| &**one).collect(), &taught);
-    let largest = all.iter().take(limit).map(|group| {
-        let candidates = group
-            .candidates()
-            .into_iter()
-            .filter_map(|sku| catalogue.product(sku));
+    let failed = BTreeSet::from_iter(
+        learnt
+            .extract_if(.., |picture| picture.has_failed())
+            .map(|picture| picture.pack.place()),
+    );
+    let taught = Vec::from_iter(learnt.into_iter().map(Learnt::into_crop));
+    let usable = packs
+        .sightings
+        .iter()
+        .filter(|both| !failed.contains(&both.0.place));
+    let (sightings, listed): (Vec<_>, Vec<_>) = usable.map(|both| (&both.0, &both.1)).unzip();
+    let agenda = Agenda::new(&sightings, &taught, marks);
+    let shown = |group: &Group| {
+        let places = group.members.iter().flat_map(|at| &listed[*at].place);
+        let candidates = group.candidates.iter().filter_map(|sku| catalogue.product(sku));
         v1::PackGroup {
-            samples: group.samples(),
-            packs: group.packs(),
-            visits: group.visits(),
+            samples: group.samples.iter().map(|at| listed[*at].clone()).collect(),
+            packs: group.packs,
+            visits: BTreeSet::from_iter(places.map(|place| &place.visit)).len() as u32,
             candidates: candidates.take(CANDIDATES_MAX).map(product).collect(),
         }
-    });
+    };
+    let all = sightings.iter().map(|sighting| sighting.packs).sum();
+    let open = agenda.groups.iter().map(|group| group.packs).sum();
+    let skus = taught.iter().map(|crop| &crop.sku).filter(|sku| !sku.is_empty());
     v1::PackGroupsReply {
-        groups: largest.collect(),
-        total_groups: all.len() as u32,
-        total_packs: all.iter().map(Group::packs).sum(),
+        groups: agenda.groups.iter().take(limit).map(shown).collect(),
+        first_groups: agenda.first_groups as u32,
+        products: agenda
+            .products
+            .iter()
+            .map(shown)
+            .filter(|grid| !grid.candidates.is_empty())
+            .take(limit)
+            .collect(),
+        progress: Some(v1::TeachingProgress {
+            packs: all,
+            settled_packs: all - open,
+            products: catalogue.products.len() as u32,
+            taught_products: BTreeSet::from_iter(skus).len() as u32,
+            is_learning,
+        }),
+        total_groups: agenda.groups.len() as u32,
+        total_packs: open,
         without_photo: packs.without_photo,
     }
 }
@@ -80,7 +108,9 @@ pub(super) async fn name_pack(
     let (by, place) = (call.caller(), request.place.unwrap_or_default());
     let new = lesson(service, &by, place, Some(&request.sku)).await?;
     let learnt = new.id.clone();
-    service.pictures.name_packs(&by, &[new]).await?;
+    let mut teacher = Teacher::begin(service, &by).await?;
+    teacher.plan.named.push(new);
+    teacher.commit().await?;
     Ok(v1::NamePackReply { learnt })
 }
 
@@ -89,18 +119,37 @@ pub(super) async fn name_packs(
     call: &CallContext,
     request: v1::NamePacksRequest,
 ) -> Result<v1::NamePacksReply, ApiError> {
-    if !(1..=CROPS_MAX).contains(&request.places.len()) {
-        return Err(ApiError::invalid("places", format!("must be 1 to {CROPS_MAX}")));
+    if !(1..=GRID_MAX).contains(&request.places.len().max(request.others.len())) {
+        return Err(ApiError::invalid("places", format!("must be 1 to {GRID_MAX}")));
     }
     let sku = Some(request.sku.as_str()).filter(|sku| !sku.is_empty());
-    if sku.is_some() == request.not_in_catalogue {
-        return Err(ApiError::invalid(
-            "sku",
-            "must be set, or else not_in_catalogue, but not both",
-        ));
+    let mark = match (sku, request.not_in_catalogue, request.mark.as_str()) {
+        (Some(_), false, "") | (None, true, "") | (None, false, "none") => None,
+        (None, false, "not-a-pack") => Some(Mark::NotAPack),
+        (None, false, "skip") => Some(Mark::Skip),
+        (None, false, mark) if !mark.is_empty() => {
+            return Err(ApiError::invalid("mark", "must be not-a-pack, skip or none"));
+        }
+        _ => {
+            return Err(ApiError::invalid(
+                "sku",
+                "must be set, or else not_in_catalogue or mark, but only one of them",
+            ));
+        }
+    };
+    let index = service.catalogues.newest_index(call.environment()).await?;
+    if sku.is_some_and(|sku| index.catalogue().product(sku).is_none()) {
+        return Err(ApiError::invalid("sku", "is not a product of the catalogue"));
     }
-    let (by, mut new) = (call.caller(), Vec::new());
+    let (by, mut new, mut marks) = (call.caller(), Vec::new(), Vec::new());
+    for place in &request.others {
+        marks.push((place_of(place)?, Some(Mark::Not(request.sku.clone()))));
+    }
     for place in request.places {
+        marks.push((place_of(&place)?, mark.clone()));
+        if !request.mark.is_empty() {
+            continue;
+        }
         let one = lesson(service, &by, place, sku).await?;
         let kept = kept_photos(&service.documents, call.environment(), &one.visit).await?;
         if UploadUri::parse(&one.pack.uri).is_some() && !kept.contains(&one.pack.job) {
@@ -109,7 +158,9 @@ pub(super) async fn name_packs(
         }
         new.push(one);
     }
-    service.pictures.name_packs(&by, &new).await?;
-    let learnt = new.into_iter().map(|one| one.id).collect();
+    let learnt = new.iter().map(|picture| picture.id.clone()).collect();
+    let mut teacher = Teacher::begin(service, &by).await?;
+    (teacher.plan.named, teacher.plan.marks) = (new, marks);
+    teacher.commit().await?;
     Ok(v1::NamePacksReply { learnt })
 }

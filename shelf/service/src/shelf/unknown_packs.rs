@@ -11,16 +11,16 @@ use rebound_proto::v1;
 use rebound_service::backend::NodeError;
 use rebound_service::documents::missing;
 use rebound_service::{ApiError, CallContext};
-use rebound_shelf::geometry::Area;
+use rebound_shelf::correction::Place;
 use rebound_shelf::report::Report;
 use rebound_shelf::visit::Confirmed;
 
 use super::invalid;
 use crate::pack_groups::listed;
-use crate::pictures::variety::Appearance;
 use crate::pictures::{Crop, Learnt, NAMED, PackKey, key};
 use crate::results::{seen, whole_uri};
 use crate::service::ShelfService;
+use rebound_shelf::teaching::variety::Appearance;
 
 /// How many revisions of reports one call looks at.
 const REPORTS_MAX: u32 = 10;
@@ -61,6 +61,16 @@ pub(super) async fn unknown_packs(
     })
 }
 
+pub(super) fn place_of(place: &v1::PackPlace) -> Result<Place, NodeError> {
+    let sides =
+        <[i32; 4]>::try_from(&place.sides[..]).map_err(|_| invalid("place.sides", "must be four numbers"))?;
+    Ok(Place {
+        job: place.job,
+        task: place.task,
+        area: sides.into(),
+    })
+}
+
 /// What it would teach that a facing in a visit's stored report is the product `sku`; `None`: that it is not in the
 /// catalogue.
 pub(super) async fn lesson(
@@ -69,9 +79,7 @@ pub(super) async fn lesson(
     place: v1::PackPlace,
     sku: Option<&str>,
 ) -> Result<Learnt, NodeError> {
-    let sides =
-        <[i32; 4]>::try_from(place.sides).map_err(|_| invalid("place.sides", "must be four numbers"))?;
-    let (environment, job, task, area) = (&by.environment, place.job, place.task, Area::from(sides));
+    let (environment, Place { job, task, area }) = (&by.environment, place_of(&place)?);
     let (documents, visit) = (&service.documents, VisitRef::Id(place.visit));
     let view = documents.read(environment, GetVisit { visit }).await?;
     let visit = &view.row.id;

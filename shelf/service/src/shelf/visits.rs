@@ -142,7 +142,10 @@ pub(crate) async fn check_photos_of_rep(
 /// Checks the scene that a caller names for a photo; empty: none.
 pub(crate) fn check_scene(scene: &str) -> Result<(), ApiError> {
     match SceneKind::named(scene) {
-        None if !scene.is_empty() => Err(ApiError::invalid("scene", "must be main, display or cooler")),
+        None if !scene.is_empty() => Err(ApiError::invalid(
+            "scene",
+            "must be main, display, cooler or close-up",
+        )),
         _ => Ok(()),
     }
 }

@@ -16,6 +16,7 @@ use rebound_service::{ApiError, CallContext};
 use rebound_shelf::report::Language;
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Fault;
+use rebound_shelf::visit::SceneKind;
 
 use crate::service::ShelfService;
 use crate::upload_memory::Verdict;
@@ -52,10 +53,14 @@ pub(super) async fn of(
             Some(TaskState::Waiting) => State::Waiting,
             Some(TaskState::Assigned) => State::Reading,
             Some(_) => match verdict(service, environment, one.photo.job, view.catalogue()).await? {
-                Ok(none) if none.is_empty() => State::Good,
-                Ok(some) => {
-                    faults = some;
-                    State::Retake
+                Ok(all) => {
+                    let shows = SceneKind::named(&scene(view, &one.photo.sent.id)).unwrap_or_default();
+                    faults.extend(all.into_iter().filter(|fault| shows.minds(*fault)));
+                    if faults.is_empty() {
+                        State::Good
+                    } else {
+                        State::Retake
+                    }
                 }
                 Err((fault, why)) => {
                     (faults, error) = (Vec::from_iter(fault), why);

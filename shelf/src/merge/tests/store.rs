@@ -205,6 +205,7 @@ impl Store {
                         area,
                         row,
                         duplicate_of: None,
+                        ..Tag::default()
                     });
                 }
             }

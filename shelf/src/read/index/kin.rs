@@ -46,20 +46,32 @@ impl Kin {
 impl Index {
     /// The name of a product's family; `None` if the catalogue lacks the product.
     pub fn family(&self, sku: &str) -> Option<&str> {
-        Some(&self.kin.families[*self.kin.places.get(sku)?])
+        let own = &self.kin.families[*self.kin.places.get(sku)?];
+        Some(self.siblings.joined.get(own).map_or(own, |all| &all[0]))
     }
 
     /// All products of this product's family, itself too.
-    pub(crate) fn relatives(&self, sku: &str) -> impl ExactSizeIterator<Item = &Product> {
-        let (
-            Kin {
-                families, by_family, ..
-            },
-            family,
-        ) = (&self.kin, self.family(sku));
-        let from = by_family.partition_point(|at| Some(&*families[*at]) < family);
-        let to = by_family.partition_point(|at| Some(&*families[*at]) <= family);
-        by_family[from..to].iter().map(|at| &self.catalogue.products[*at])
+    pub(crate) fn relatives(&self, sku: &str) -> impl Iterator<Item = &Product> + use<'_> {
+        let Kin {
+            families,
+            by_family,
+            places,
+            ..
+        } = &*self.kin;
+        let own = places.get(sku).map(|at| &families[*at]).into_iter();
+        let all = own.flat_map(|own| {
+            self.siblings
+                .joined
+                .get(own)
+                .map_or(std::slice::from_ref(own), Vec::as_slice)
+        });
+        all.flat_map(move |family| {
+            let from = by_family.partition_point(|at| families[*at] < *family);
+            let members = by_family[from..]
+                .iter()
+                .take_while(move |at| families[**at] == *family);
+            members.map(|at| &self.catalogue.products[*at])
+        })
     }
 
     /// How many of a brand's products have no pack shot, and how many it has.

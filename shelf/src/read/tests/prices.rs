@@ -45,7 +45,7 @@ fn prices(recognised: &Recognised, list: Option<(u32, &str)>) -> String {
         ..Catalogue::default()
     });
     let tags = shelf(recognised, &index).tags.into_iter();
-    let prices = tags.map(|tag| tag.price.map_or("-".into(), |price| price.to_string()));
+    let prices = tags.map(|tag| tag.reading().map_or("-".into(), |price| price.to_string()));
     prices.collect::<Vec<String>>().join(" ")
 }
 
@@ -90,7 +90,11 @@ fn the_price_list_or_the_other_tags_say_what_bare_digits_mean() {
     assert_eq!(boxed(&[bare], Some((24800, ""))), "199.00");
     assert_eq!(boxed(&[bare], Some((1000, "jpy"))), "199.00");
     assert_eq!(boxed(&[bare], None), "-");
-    assert_eq!(boxed(&[bare; 3], None), "199.00 199.00 199.00");
+    assert_eq!(boxed(&[bare; 3], None), "- - -", "the cents may be lost");
+    assert_eq!(
+        boxed(&[&[("369", LARGE)], &[("36", LARGE)]], Some((3290, "NOK"))),
+        "- 36.??"
+    );
     assert_eq!(
         boxed(&[&[("2 70", LARGE)]], Some((24800, ""))),
         "-",
@@ -98,7 +102,10 @@ fn the_price_list_or_the_other_tags_say_what_bare_digits_mean() {
     );
     assert_eq!(boxed(&[bare, &[("2", WHOLE), ("49", RAISED)]], None), "1.99 2.49");
     assert_eq!(
-        boxed(&[bare, &[("¥248", LARGE)], &[("88", LARGE)]], None),
+        boxed(
+            &[bare, &[("¥248", LARGE)], &[("88円", LARGE), ("税込", SMALL)]],
+            None
+        ),
         "199.00 248.00 88.00"
     );
     assert_eq!(
@@ -125,4 +132,22 @@ fn raised_cents_are_read_without_a_detector() {
     assert_eq!(loose(&[glued, apart]), "4.79 1.49");
     assert_eq!(loose(&[apart, apart, &[("5.31", SMALL)]]), "1.49 1.49");
     assert_eq!(loose(&[glued, glued, glued]), "4.79 4.79 4.79");
+}
+
+#[test]
+fn a_recognisers_price_is_stated_as_far_as_it_was_read_unless_it_is_far_from_the_others() {
+    for (read, wanted) in [
+        ("36.90 36.?? 36 ? 3x", "36.90 36.?? 36.?? - -"),
+        ("36.90 29.90 3.90 41.50", "36.90 29.90 - 41.50"),
+        ("36.90 19.90 3.90 81.50", "36.90 19.90 3.90 81.50"),
+        ("198 98 1280", "198.00 98.00 1280.00"),
+        ("36.90 4590 29.?? 12.90 3.?? 61.60", "36.90 - 29.?? 12.90 - 61.60"),
+        ("1.99 2.49 1.49 14.99 19.99", "1.99 2.49 1.49 14.99 19.99"),
+    ] {
+        let tags = (1..).zip(read.split(' ')).map(|(at, price)| Object {
+            tag_price: Some(price.into()),
+            ..object(Object::TAG, [200 * at, 0, 200 * at + 100, 50])
+        });
+        assert_eq!(prices(&compared(tags.collect(), Vec::new()), None), wanted);
+    }
 }

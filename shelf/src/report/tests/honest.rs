@@ -26,7 +26,7 @@ fn a_photo_with_too_few_recognised_packs_gives_no_shares_gaps_or_score() {
     assert_eq!(
         report.warnings[0].text,
         "Too few packs were recognised on photo 1: 9 found, 1 of them with a product or brand. \
-         So there are no shares, gaps or score for that shelf."
+         So there are no shares or score for that shelf."
     );
     let mut figures = report.figures.clone();
     assert_eq!(figures.bounds.share_targets.take().unwrap().open, 1);

@@ -6,7 +6,7 @@ use crate::catalogue::Catalogue;
 use crate::report::questions::QUESTIONS_MAX;
 use crate::report::{BadAnswer, Cause, Report, WhyNotChecked};
 use crate::shelf::{Fault, ItemRef};
-use crate::visit::{Answer, Verdict};
+use crate::visit::{Answer, SceneKind, Verdict};
 
 /// A customer who wants oat and nut in the store.
 fn customer() -> Catalogue {
@@ -230,4 +230,88 @@ fn a_doubtful_name_leads_to_no_move_and_no_other_price() {
     assert_eq!(actions("oat*2 nut*2 ~corn:60\nrice*2"), 0);
     assert_eq!(actions("oat*2 nut*2\nrice*2 ~corn:90=179"), 1);
     assert_eq!(actions("oat*2 nut*2\nrice*2 ~corn:60=179"), 0);
+}
+
+#[test]
+fn five_questions_come_first_and_a_family_is_one_of_them() {
+    let rules = ["oat", "nut", "bran", "corn", "rice", "wheat", "mint", "lemon"]
+        .map(|sku| (sku, 1, u32::from(sku == "wheat")));
+    let mut customer = catalogue().must_stock(&rules);
+    customer.products[..2]
+        .iter_mut()
+        .for_each(|product| product.family = "Muesli".into());
+    let mut visited = Visited::pictured(customer, &["?Holmara*4 ~bran:30 ?\nblack*4 ~mint:20 ~lemon:10"]);
+    let first = |report: Report| {
+        Vec::from_iter(
+            report
+                .questions
+                .into_iter()
+                .filter(|question| !question.later)
+                .map(|question| question.asked_as.unwrap_or(question.sku)),
+        )
+    };
+    assert_eq!(
+        first(visited.report()),
+        [
+            "wheat",
+            "Holmara Muesli",
+            "Holmara Muesli",
+            "lemon",
+            "mint",
+            "bran"
+        ]
+    );
+    visited.answer("here:wheat", Verdict::No);
+    assert_eq!(
+        (first(visited.report()).len(), open(&visited.report()).len()),
+        (6, 7),
+        "no other moves up"
+    );
+}
+
+#[test]
+fn a_close_up_answers_a_question_and_changes_no_share() {
+    let shelf = "oat*3=199 ~corn:70~nut:6 ?";
+    let before = Visited::pictured(customer(), &[shelf]).report();
+    let mut visited = Visited::pictured(customer(), &[shelf, "oat nut*2 _ ?"]);
+    visited.visit.photos[1].job = 8;
+    visited
+        .visit
+        .scenes
+        .insert(8, SceneKind::named("close-up").unwrap());
+    let after = visited.report();
+    assert_eq!(
+        (
+            open(&before).len(),
+            open(&after).len(),
+            after.stock().present,
+            after.stock().on_word
+        ),
+        (1, 0, 2, 0)
+    );
+    assert_eq!(
+        (after.shares, after.sections, after.gaps),
+        (before.shares, before.sections, before.gaps)
+    );
+}
+
+#[test]
+fn a_whole_part_is_compared_and_never_passes_for_the_price() {
+    let report = Visited::pictured(customer(), &["oat=1?? nut=3??"]).report();
+    assert_eq!(
+        texts(&report),
+        ["Correct the price of NUT: 2.49, not 3 (cents unread)."]
+    );
+    assert_eq!(
+        (report.figures.price_compliance, report.unread_prices()),
+        (ratio(0, 1), ["oat"].into())
+    );
+}
+
+#[test]
+fn the_review_moves_only_the_confidence_that_it_has_checked() {
+    let mut visited = Visited::pictured(catalogue(), &["~oat:85 ~corn:96"]);
+    visited.visit.reviewed = (0..300).map(|at| (85, at % 5 < 3)).collect();
+    let facings = visited.report().shelves.remove(0).shelf.unwrap().facings;
+    assert_eq!((facings[0].confidence, facings[1].confidence), (61, 96));
 }

@@ -225,13 +225,20 @@ fn everything() -> Report {
         name: "OAT".into(),
         agreed: Price(199),
         seen: None,
+        cents_unread: true,
         why,
         region,
     };
     report.prices_not_checked = whys.map(price).into();
     report.sales_region = "North".into();
     report.checked_as = Some("8".into());
-    report.prices[0].offer = true;
+    (report.prices[0].offer, report.prices[0].cents_unread) = (true, true);
+    for action in &mut report.actions {
+        if let crate::report::Task::CorrectPrice { cents_unread, .. } = &mut action.task {
+            *cents_unread = true;
+        }
+    }
+    report.gaps = vec![gap()];
     report.shelves[0].scene = Some(SceneKind::Other);
     let section = |scene| Section {
         scene,
@@ -312,6 +319,18 @@ fn everything() -> Report {
     report
 }
 
+fn gap() -> crate::report::GapTask {
+    use crate::report::Reason::*;
+    let mut gap = Visited::new(catalogue(), &["oat _=199 oat"])
+        .report()
+        .gaps
+        .remove(0);
+    let tag = gap.tag.as_mut().expect("it has one");
+    (tag.whole, tag.doubted, gap.answer) = (Some(1), tag.price, Some(Answer::not_here("oat")));
+    gap.proposals[0].reasons = vec![Tag, Around, Planogram, LastVisit, Price, Neighbour, Brand];
+    gap
+}
+
 /// A report with answered questions, as programs read it.
 fn answered() -> Report {
     let catalogue = catalogue().must_stock(&[("bran", 1, 0), ("nut", 1, 0)]);
@@ -319,7 +338,9 @@ fn answered() -> Report {
     let yes = Answer::checked("here:nut", Verdict::Yes, Some(1), Some(&visited.report()));
     visited.visit.answers.push(yes.expect("the question has a place"));
     visited.answer("here:bran", Verdict::No);
-    let json = serde_json::to_string(&visited.report()).expect("reports can be written");
+    let mut report = visited.report();
+    (report.questions[0].later, report.questions[0].asked_as) = (true, Some("Bran".into()));
+    let json = serde_json::to_string(&report).expect("reports can be written");
     serde_json::from_str(&json).expect("reports can be read")
 }
 

@@ -141,7 +141,7 @@ pub fn price(sku: &str, cents: u32, scope: Scope) -> PriceRule {
 /// - `?`: a facing that was not recognised; `?Holmara`: one of which only the brand is known;
 /// - `~oat:60~nut:30`: a facing with these candidates and their percentages. The first names it from 50 on;
 /// - `_`: an empty place; `.`: no place, only a tag;
-/// - `=?`: a tag whose price could not be read. Without `=` there is no tag.
+/// - `=?`: a tag whose price could not be read; `=1??`: its cents could not. Without `=` there is no tag.
 pub fn shelf(text: &str) -> Shelf {
     let mut shelf = Shelf {
         width: 2000,
@@ -157,9 +157,11 @@ pub fn shelf(text: &str) -> Shelf {
             let tag = price.map(|price| {
                 shelf.tags.push(Tag {
                     price: price.parse().ok().map(Price),
+                    whole: price.strip_suffix("??").and_then(|whole| whole.parse().ok()),
                     area: Area::from([left, top + 210, left + 60, top + 240]),
                     row,
                     duplicate_of: None,
+                    ..Tag::default()
                 });
                 shelf.tags.len() as u32 - 1
             });

@@ -75,6 +75,7 @@ impl Dice {
                 area: dice.area(),
                 row: dice.number(),
                 duplicate_of: dice.maybe(Dice::place).filter(|place| place.photo == 2),
+                ..Tag::default()
             }),
             gaps: self.list(|dice| Gap {
                 area: dice.area(),

@@ -141,7 +141,7 @@ struct NamedPack {
 
 /// Names a pack, so that recognition learns it.
 ///
-/// That part of the photo becomes one more picture of the product, which a worker cuts out before its next photo. Safe to
+/// That part of the photo becomes one more picture of the product, which a worker cuts out when teaching pauses. Safe to
 /// repeat; another product takes the place of the first.
 #[utoipa::path(post, path = "/v1/learnt-pictures", tag = "catalogues", request_body = PackName,
     responses((status = 200, description = "The pack is named.", body = NamedPack)))]
@@ -168,7 +168,7 @@ struct PackGroup {
     candidates: Vec<Product>,
 }
 
-/// The largest groups of packs.
+/// What is left to teach.
 #[derive(Serialize, ToSchema)]
 struct PackGroupList {
     groups: Vec<PackGroup>,
@@ -178,14 +178,34 @@ struct PackGroupList {
     total_packs: u32,
     /// How many packs are in no group, because their photos were not uploaded or are deleted.
     without_photo: u32,
+    /// How many groups to answer before the products.
+    first_groups: u32,
+    /// For each product, up to 12 packs that it may be. The product is the only candidate.
+    products: Vec<PackGroup>,
+    progress: TeachingProgress,
+}
+
+/// How far teaching has come.
+#[derive(Serialize, ToSchema)]
+struct TeachingProgress {
+    /// The packs of recent visits.
+    packs: u32,
+    /// Those whose name is sure or answered.
+    settled_packs: u32,
+    /// The products of the catalogue.
+    products: u32,
+    /// Those with a learnt picture.
+    taught_products: u32,
+    /// True while visits are read without the latest answers.
+    is_learning: bool,
 }
 
 /// Groups the unknown and doubtful packs of recent visits by their look.
 ///
-/// Packs that look like a named one are left out, so each answer makes room for a smaller group.
+/// A pack leaves the list when its name is sure.
 #[utoipa::path(get, path = "/v1/pack-groups", tag = "catalogues",
     params(("limit" = Option<u32>, Query, minimum = 1, description = "How many groups: 100 by default, at most 200.")),
-    responses((status = 200, description = "Groups, the largest first.", body = PackGroupList)))]
+    responses((status = 200, description = "Groups and products, those that teach most first.", body = PackGroupList)))]
 async fn list_pack_groups(
     caller: Caller,
     Query(paging): Query<Paging>,
@@ -195,26 +215,42 @@ async fn list_pack_groups(
         limit: paging.limit(LIST_MAX)?,
     };
     let list = caller.shelf().pack_groups(request).await?.into_inner();
-    let groups = list.groups.into_iter().map(|group| PackGroup {
+    let progress = list.progress.unwrap_or_default();
+    let shown = |group: v1::PackGroup| PackGroup {
         samples: group.samples.into_iter().map(Into::into).collect(),
         packs: group.packs,
         visits: group.visits,
         candidates: group.candidates.into_iter().map(Into::into).collect(),
-    });
+    };
     Ok(Json(PackGroupList {
-        groups: groups.collect(),
+        groups: list.groups.into_iter().map(shown).collect(),
+        first_groups: list.first_groups,
+        products: list.products.into_iter().map(shown).collect(),
+        progress: TeachingProgress {
+            packs: progress.packs,
+            settled_packs: progress.settled_packs,
+            products: progress.products,
+            taught_products: progress.taught_products,
+            is_learning: progress.is_learning,
+        },
         total_groups: list.total_groups,
         total_packs: list.total_packs,
         without_photo: list.without_photo,
     }))
 }
 
-/// Says what the samples of a group are. It has either `sku` or `not_in_catalogue`.
+/// Says what the samples of a group are. It has one of `sku`, `not_in_catalogue` and `mark`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct GroupAnswer {
-    #[schema(min_items = 1, max_items = 5)]
+    #[schema(max_items = 12)]
     places: Vec<PackPlace>,
+    /// The samples that the answer is not true of. They stay in the list. With these, `places` may be empty.
+    #[serde(default)]
+    #[schema(max_items = 12)]
+    others: Vec<PackPlace>,
+    /// `not-a-pack`, `skip`, or `none` to take a mark back. A mark teaches no picture.
+    mark: Option<String>,
     /// A product of the catalogue.
     sku: Option<String>,
     /// True: the catalogue lacks their product, so such packs must get no name.
@@ -238,6 +274,12 @@ async fn name_packs(caller: Caller, Json(answer): Json<GroupAnswer>) -> Result<J
     let request = v1::NamePacksRequest {
         timeout_us: 0,
         places: places.collect::<Result<_, _>>()?,
+        others: answer
+            .others
+            .into_iter()
+            .map(|place| place.checked("others.job"))
+            .collect::<Result<_, _>>()?,
+        mark: answer.mark.unwrap_or_default(),
         sku: answer.sku.unwrap_or_default(),
         not_in_catalogue: answer.not_in_catalogue.unwrap_or_default(),
     };

@@ -1,9 +1,7 @@
-use std::sync::OnceLock;
-
-use ort::environment::Environment;
 use ort::value::TensorRef;
 
 use super::*;
+use crate::recognise::session;
 
 /// A model with the input `x`, a picture of any size, and the output `y`.
 fn model(nodes: Vec<Node>, weights: Vec<Tensor>) -> Vec<u8> {
@@ -14,10 +12,6 @@ fn model(nodes: Vec<Node>, weights: Vec<Tensor>) -> Vec<u8> {
         &[("", 12)],
     )
 }
-use crate::recognise::{runtime, session};
-
-/// A process can have only one.
-static ENVIRONMENT: OnceLock<Environment> = OnceLock::new();
 
 /// A model with three convolutions. As in PP-OCR, each of the first two is followed by a scale (x · a + b), a hard
 /// swish and another scale. Only the second convolution has no padding.
@@ -96,10 +90,9 @@ fn a_simplified_model_has_fewer_operations_and_the_same_results() {
 
 /// Checks that the original and the simplified model give the same result for a 5 × 4 picture with two channels.
 fn assert_same_results(whole: &[u8], short: &[u8]) {
-    if !rebound_needs::Need::ONNX_RUNTIME.met(runtime::find().is_ok()) {
+    let Some(environment) = session::for_tests() else {
         return;
-    }
-    let environment = ENVIRONMENT.get_or_init(|| session::environment().unwrap());
+    };
     let picture: Vec<f32> = (0..2 * 5 * 4).map(|i| (i * 5 % 13) as f32 / 4.0 - 1.5).collect();
     let [whole, short] = [whole, short].map(|model| {
         let mut session = session::load(environment, model, 1).unwrap();

@@ -31,7 +31,14 @@ fn truth() -> VisitTruth {
         actions: vec![
             action(Task::Refill, "1"),
             action(Task::Refill, "2"),
-            action(Task::CorrectPrice { seen, agreed }, "3"),
+            action(
+                Task::CorrectPrice {
+                    seen,
+                    agreed,
+                    cents_unread: false,
+                },
+                "3",
+            ),
         ],
         shares: vec![share("Pulmero", 6), share("Bruneka", 4)],
         positions: vec![planned(1, 8), planned(2, 10)],

@@ -1,7 +1,6 @@
 //! What the answer to a question means for the corrections of its visit, and for the gallery.
 
 use rebound_core::query::VisitView;
-use rebound_core::state::visits::ASKED;
 use rebound_core::types::Caller;
 use rebound_proto::v1;
 use rebound_service::{ApiError, CallContext, ErrorCode};
@@ -9,12 +8,12 @@ use rebound_shelf::correction::{Correction, Label};
 use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
 use super::{check_rank, check_room, draft, lists};
-use crate::answers::{Said, change_list};
-use crate::lessons::teach;
-use crate::pictures::variety::Appearance;
+use crate::answers::Said;
 use crate::pictures::{Crop, Learnt};
 use crate::results::{seen, whole_uri};
 use crate::service::ShelfService;
+use crate::teacher::Plan;
+use rebound_shelf::teaching::variety::Appearance;
 
 /// Refuses an answer that the caller could not make as a correction either.
 pub fn check_answer(call: &CallContext, said: &Said, answer: &Answer) -> Result<(), ApiError> {
@@ -58,56 +57,23 @@ pub async fn correction_of(
     }
 }
 
-/// Brings the corrections in line with an answer, which `said` has and the lessons `known` lack. `new` replaces the
-/// correction of an earlier answer, and a `yes` undoes the denials of its product.
-///
-/// The caller holds [`Pictures::teaching`](crate::pictures::Pictures::teaching).
-pub async fn follow_answer(
-    service: &ShelfService,
-    by: &Caller,
-    view: &VisitView,
-    mut said: Said,
-    known: &[Correction],
-    answer: &Answer,
-    new: Option<Correction>,
-) -> Result<(), ApiError> {
-    if (said.corrections.is_empty() && new.is_none()) || view.row.record.archived {
-        return Ok(());
-    }
-    let undone = said.corrections.iter().filter(|one| {
-        answer.subject() == Some(one.sku.as_str())
-            && (one.is_answer || (one.label == Label::NotHere && answer.verdict == Verdict::Yes))
-            && new.as_ref().is_none_or(|new| new.id != one.id)
+/// Brings the corrections in line with an answer. `new` replaces the correction of an earlier answer, and a `yes` undoes
+/// the denials of its product.
+pub fn follow_answer(Plan { said, undone, .. }: &mut Plan, answer: &Answer, new: Option<Correction>) {
+    let outdated = said.corrections.extract_if(.., |old| {
+        answer.subject() == Some(old.sku.as_str())
+            && (old.is_answer || (old.label == Label::NotHere && answer.verdict == Verdict::Yes))
+            && new.as_ref().is_none_or(|new| new.id != old.id)
     });
-    let ids = Vec::from_iter(undone.map(|one| one.id.clone()));
-    let follow = |said: &mut Said| {
-        said.corrections.retain(|one| !ids.contains(&one.id));
-        for correction in &mut said.corrections {
-            correction
-                .overruled
-                .retain(|one| one.answer.action != answer.action);
-        }
-        if let Some(new) = &new
-            && said.corrections.iter().all(|one| one.id != new.id)
-            && check_room(said, new).is_ok()
-        {
-            said.corrections.push(new.clone());
-        }
-    };
-    follow(&mut said);
-    // The list comes last, because a repeated answer finds the ids only in it.
-    teach(
-        &service.documents,
-        &service.pictures,
-        by,
-        &view.row.id,
-        &said,
-        known,
-        &ids,
-    )
-    .await?;
-    change_list(&service.documents, by, ASKED, view, follow).await?;
-    Ok(())
+    undone.extend(outdated.map(|old| old.id));
+    for correction in &mut said.corrections {
+        correction
+            .overruled
+            .retain(|earlier| earlier.answer.action != answer.action);
+    }
+    let new = new
+        .filter(|new| said.corrections.iter().all(|old| old.id != new.id) && check_room(said, new).is_ok());
+    said.corrections.extend(new);
 }
 
 /// The learnt picture of a confirmed pack. `stored` is the digest of its crop.

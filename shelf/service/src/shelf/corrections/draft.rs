@@ -11,9 +11,9 @@ use rebound_shelf::report::{ListedPack, Presence, Report};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::lessons::author_key;
-use crate::pictures::variety::{Appearance, varied};
 use crate::reports::VisitPacks;
 use crate::results::seen;
+use rebound_shelf::teaching::variety::{Appearance, varied};
 
 /// Maximum number of packs in a request.
 const PACKS_MAX: usize = 100;
@@ -99,7 +99,7 @@ pub async fn complete(
         _ => varied(&Vec::from_iter(&appearances), |_| true),
     };
     for at in chosen {
-        let Appearance { look, quality } = appearances[at].clone();
+        let Appearance { look, quality, .. } = appearances[at].clone();
         new.samples.push(Sample {
             look,
             quality,

@@ -1,11 +1,11 @@
 //! Chooses the crops that teach most: whole and large packs that look unlike each other. Start with [`varied`].
 
-use rebound_shelf::geometry::Area;
-use rebound_shelf::look::Look;
-use rebound_shelf::seen::Recognised;
+use crate::geometry::Area;
+use crate::look::Look;
+use crate::seen::Recognised;
 use serde::{Deserialize, Serialize};
 
-/// How many crops of a product recognition uses, and how many one answer teaches.
+/// How many crops of a product recognition uses, and how many a group shows.
 pub const CROPS_MAX: usize = 5;
 /// A pack with the area of a square of this side shows all that a recogniser can use, in pixels.
 const LARGE: f32 = 250.0;
@@ -20,6 +20,9 @@ pub struct Appearance {
     pub look: Option<Look>,
     /// 100 for a whole and large pack.
     pub quality: u8,
+    /// True if the photo's edge is known to cut it off.
+    #[serde(default)]
+    pub is_cut: bool,
 }
 
 impl Appearance {
@@ -32,6 +35,7 @@ impl Appearance {
         let size = (((right - left) * (bottom - top)).max(0.0).sqrt() / LARGE).min(1.0);
         Appearance {
             look: seen.look_of(area).cloned(),
+            is_cut,
             quality: (size * if is_cut { 30.0 } else { 100.0 }) as u8,
         }
     }
@@ -72,7 +76,11 @@ pub mod tests {
     pub fn appearance(design: usize, shift: usize, quality: u8) -> Appearance {
         let byte = |at: usize| (255 * ((at & design).count_ones() % 2) as u8) ^ u8::from(at < shift);
         let look = Some(Look::new(1, std::array::from_fn(byte)));
-        Appearance { look, quality }
+        Appearance {
+            look,
+            quality,
+            is_cut: false,
+        }
     }
 
     #[test]

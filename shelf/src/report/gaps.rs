@@ -1,0 +1,153 @@
+//! Makes a task of each gap. Start with [`tasks`].
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::proposals::{Proposer, Reason};
+use super::scene::Scene;
+use super::{Region, Report};
+use crate::language::Texts;
+use crate::shelf::{Gap, ItemRef, Tag};
+use crate::visit::{Answer, Photo, Verdict, Visit};
+
+/// Maximum number of such tasks in a report.
+const GAPS_MAX: usize = 200;
+
+/// An empty place. The rep answers [`Verdict::Done`] if she has refilled it, [`Verdict::NotPossible`] if its product is
+/// out of stock, and [`Verdict::Wrong`] if it is no gap.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct GapTask {
+    /// Takes an answer that names no product.
+    pub id: String,
+    #[serde(flatten)]
+    pub region: Region,
+    /// Its price tag, on the same photo.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub tag: Option<Tag>,
+    /// What may belong there, the likeliest first.
+    pub proposals: Vec<Proposal>,
+    /// The task in the report's language.
+    pub text: String,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub answer: Option<Answer>,
+}
+
+/// A product that may belong into a gap.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Proposal {
+    /// Takes an answer about this product. It is the gap's id, a colon and the SKU.
+    pub id: String,
+    pub sku: String,
+    /// The strongest first.
+    pub reasons: Vec<Reason>,
+}
+
+/// True if `id` is that of this gap, or of a product in it.
+fn is_about(id: &str, gap: &str) -> bool {
+    id.strip_prefix(gap)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+}
+
+impl GapTask {
+    /// The product of which the rep has said that it belongs here.
+    pub fn confirmed(&self) -> Option<&str> {
+        let answer = self
+            .answer
+            .as_ref()
+            .filter(|answer| answer.verdict != Verdict::Wrong)?;
+        answer.action.splitn(3, ':').nth(2)
+    }
+
+    pub(super) fn asks(&self, id: &str) -> bool {
+        self.id == id || self.proposals.iter().any(|proposal| proposal.id == id)
+    }
+
+    pub(super) fn note(&mut self, answers: &[Answer]) {
+        let latest = answers.iter().rfind(|answer| is_about(&answer.action, &self.id));
+        self.answer = latest.map(Answer::shown).or(self.answer.take());
+    }
+}
+
+impl Report {
+    /// True if a gap has no answer yet.
+    pub fn has_open_gaps(&self) -> bool {
+        self.gaps.iter().any(|gap| gap.answer.is_none())
+    }
+}
+
+/// One task for each gap, however many photos show it. Those that may be the customer's own come first.
+pub fn tasks(
+    scene: &Scene,
+    proposer: &Proposer,
+    photos: &[&Photo],
+    visit: &Visit,
+    texts: &Texts,
+) -> Vec<GapTask> {
+    let mut gaps: BTreeMap<ItemRef, Vec<(u32, &Gap)>> = BTreeMap::new();
+    for (photo, shelf) in (0..)
+        .zip(scene.shelves)
+        .filter(|(photo, _)| visit.scene_of(photos[*photo as usize]).is_shelf())
+    {
+        for (index, gap) in (0..).zip(shelf.iter().flat_map(|shelf| &shelf.gaps)) {
+            gaps.entry(gap.duplicate_of.unwrap_or(ItemRef { photo, index }))
+                .or_default()
+                .push((photo, gap));
+        }
+    }
+    let task = |views: &Vec<(u32, &Gap)>| {
+        // The first photo gives the id, so that an answer stays when more photos come.
+        let keys = views.iter().map(|(photo, gap)| {
+            (
+                photos[*photo as usize].job,
+                photos[*photo as usize].task,
+                gap.area,
+            )
+        });
+        let (job, task, area) = keys.min()?;
+        let id = format!("gap:{job}.{task}.{}.{}", area.left, area.top);
+        let &(photo, gap) = views
+            .iter()
+            .max_by_key(|(_, gap)| (gap.tag.is_some(), gap.duplicate_of.is_none()))?;
+        let tag = gap
+            .tag
+            .and_then(|tag| scene.shelves[photo as usize].as_ref()?.tags.get(tag as usize));
+        let proposals = proposer
+            .propose(views, tag)
+            .into_iter()
+            .map(|(sku, reasons)| Proposal {
+                id: format!("{id}:{sku}"),
+                sku: sku.to_owned(),
+                reasons,
+            });
+        let mut task = GapTask {
+            proposals: proposals.collect(),
+            id,
+            region: Region {
+                photo,
+                area: gap.area,
+            },
+            tag: tag.map(|tag| Tag {
+                sku: None,
+                ..tag.clone()
+            }),
+            text: texts.gap.to_owned(),
+            answer: None,
+        };
+        task.note(&visit.answers);
+        Some(task)
+    };
+    let mut tasks = Vec::from_iter(gaps.values().take(GAPS_MAX).filter_map(task));
+    tasks.sort_by_key(|task| {
+        let product = task
+            .proposals
+            .first()
+            .and_then(|proposal| scene.catalogue.product(&proposal.sku));
+        (
+            task.answer.is_some(),
+            product.is_none_or(|product| !product.own),
+            task.tag.is_none(),
+        )
+    });
+    tasks
+}

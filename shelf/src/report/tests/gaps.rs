@@ -1,0 +1,74 @@
+//! A gap is a task: what is proposed for it, and what one answer does.
+
+use super::store::{Visited, catalogue};
+use crate::catalogue::Catalogue;
+use crate::report::{Reason, Task};
+use crate::visit::Verdict;
+
+fn customer() -> Catalogue {
+    catalogue().must_stock(&[("nut", 1, 0)]).prices(&[("nut", 249)])
+}
+
+fn likeliest(visited: &Visited) -> Option<(String, Reason)> {
+    let proposal = visited.report().gaps.remove(0).proposals.into_iter().next()?;
+    Some((proposal.sku, proposal.reasons[0]))
+}
+
+#[test]
+fn the_tag_the_neighbours_the_plan_and_the_last_visit_say_what_belongs_there() {
+    for (photo, wanted) in [
+        ("corn _ corn ?", Some(("corn", Reason::Around))),
+        ("corn _ ?", Some(("corn", Reason::Neighbour))),
+        ("corn=99 _=2?? ?", Some(("nut", Reason::Price))),
+        ("oat=99 _=? ?", Some(("nut", Reason::Brand))),
+        ("oat=99 _=3?? ?", None),
+    ] {
+        assert_eq!(
+            likeliest(&Visited::pictured(customer(), &[photo])),
+            wanted.map(|(sku, reason)| (sku.into(), reason)),
+            "{photo}"
+        );
+    }
+    let photo = ["corn _=? rice ?"];
+    let planned = Visited::pictured(catalogue().planned("corn wheat rice"), &photo);
+    assert_eq!(likeliest(&planned), Some(("wheat".into(), Reason::Planogram)));
+    let mut again = Visited::pictured(customer(), &photo);
+    again.visit.last_rows = Visited::new(catalogue(), &["oat corn*2 bran*2 ?"])
+        .report()
+        .rows();
+    assert_eq!(likeliest(&again), Some(("bran".into(), Reason::LastVisit)));
+}
+
+#[test]
+fn one_answer_makes_a_product_out_of_stock_and_ends_its_question() {
+    let mut visited = Visited::pictured(customer(), &["corn=99 _=2?? ?"]);
+    let before = visited.report();
+    let gap = &before.gaps[0];
+    assert!(before.actions.is_empty() && before.questions.len() == 1 && before.asks(&gap.proposals[0].id));
+    visited.answer(&gap.proposals[0].id, Verdict::NotPossible);
+    let after = visited.report();
+    assert_eq!(
+        (
+            after.stock().missing,
+            after.questions.len(),
+            after.has_open_gaps()
+        ),
+        (1, 0, false)
+    );
+    assert_eq!(
+        (&after.actions[0].task, &after.actions[0].answer),
+        (&Task::Refill, &after.gaps[0].answer)
+    );
+    visited.answer(&gap.id, Verdict::Wrong);
+    assert_eq!(visited.report().stock(), before.stock());
+}
+
+#[test]
+fn a_gap_is_a_task_among_unknown_packs_but_not_twice() {
+    assert_eq!(
+        Visited::pictured(customer(), &["?*4 _ ?*4"]).report().gaps.len(),
+        1
+    );
+    let known = Visited::pictured(customer(), &["oat*3=199 _=249 corn ?*3"]).report();
+    assert_eq!((known.actions.len(), known.gaps.len()), (1, 0));
+}
