@@ -140,7 +140,7 @@ impl<'a> Galleries<'a> {
     }
 }
 
-/// `None`: it has failed, which is noted.
+/// Describes a picture or a name. If the recogniser fails, this prints the reason and returns `None`.
 fn describe(
     ctx: &mut Context,
     process: &mut Process,

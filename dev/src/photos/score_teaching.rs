@@ -14,10 +14,10 @@ use super::shelves::figures::ShelfScore;
 use super::shelves::person::Person;
 use super::shelves::{Set, ShelvesArgs, results};
 
-/// After so many answers the photos are scored, and after the last.
+/// The command scores the photos after 0, 50 and 200 answers, and after the last answer.
 const STEPS: [usize; 3] = [0, 50, 200];
 
-/// How far recognition is after some answers.
+/// The score of the other photos after `answers` answers.
 #[derive(Serialize)]
 struct Step {
     /// Fewer than wanted if nothing was left to ask.
