@@ -14,5 +14,6 @@ export default [
       "no-restricted-properties": ["error", ...["innerHTML", "outerHTML", "insertAdjacentHTML"].map((property) => ({ property }))],
     },
   },
+  { files: ["tests/**"], languageOptions: { globals: globals.node } },
   { files: ["**/sw.js"], languageOptions: { globals: globals.serviceworker } },
 ];

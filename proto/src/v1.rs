@@ -8789,7 +8789,7 @@ pub struct CreateLinkRequest {
     /// The user's environment; empty: the one in which the call acts.
     #[prost(string, tag = "2")]
     pub environment: ::prost::alloc::string::String,
-    /// The user whom the link signs in; empty: the caller.
+    /// The name or id of the user whom the link signs in; empty: the caller. A leaver's name with a role adds a new person.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
     /// Creates the user with this role, or changes the role. Empty: the user exists, and keeps the role.
@@ -8865,7 +8865,6 @@ pub struct WhoAmIRequest {
 /// The caller, as the server sees it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WhoAmIReply {
-    /// The name under which the audit log records the caller's changes.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// A user's role, or `guest` for the holder of a shared link.
@@ -8890,6 +8889,17 @@ pub struct WhoAmIReply {
     /// If `login` is `shared`: the id of the visit that the link opens.
     #[prost(string, tag = "8")]
     pub visit: ::prost::alloc::string::String,
+    /// See `Holder`. The id is empty if the cluster has no record of the caller.
+    #[prost(string, tag = "9")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub handle: ::prost::alloc::string::String,
+    /// True if her access depends on her account at the environment's provider.
+    #[prost(bool, tag = "11")]
+    pub connected: bool,
+    /// For a session: when it ends, however often it is renewed, unless the provider confirms her again; 0: never.
+    #[prost(uint64, tag = "12")]
+    pub ends_us: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditRequest {
@@ -9037,6 +9047,15 @@ pub struct Holder {
     /// When the newest certificate expires; 0: not known.
     #[prost(uint64, tag = "8")]
     pub expires_us: u64,
+    /// Identifies a user for good. Calls take it in the place of her name.
+    #[prost(string, tag = "9")]
+    pub id: ::prost::alloc::string::String,
+    /// What the audit log and certificates call her. It never changes.
+    #[prost(string, tag = "10")]
+    pub handle: ::prost::alloc::string::String,
+    /// Her account at the provider: confirmed | unchecked | lapsed | refused; empty: she has none.
+    #[prost(string, tag = "11")]
+    pub account: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecretInfo {
@@ -9175,6 +9194,130 @@ pub struct AddTokenRequest {
 pub struct AddTokenReply {
     #[prost(message, optional, tag = "1")]
     pub invitation: ::core::option::Option<Invitation>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenameUserRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub environment: ::prost::alloc::string::String,
+    /// Her name or id.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub new_name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetUserRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub environment: ::prost::alloc::string::String,
+    /// Her name or id.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// True: she need not be a user. Apps and folders name reps who never sign in.
+    #[prost(bool, tag = "4")]
+    pub unlisted: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Names {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A company's provider of OpenID Connect. docs/operate/SIGN-IN.md explains the fields.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Provider {
+    #[prost(string, tag = "1")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub client_id: ::prost::alloc::string::String,
+    /// Empty in answers. Empty in a request: it stays, if issuer and client do.
+    #[prost(string, tag = "3")]
+    pub client_secret: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "4")]
+    pub roles: ::prost::alloc::vec::Vec<GroupRole>,
+    #[prost(string, tag = "5")]
+    pub default_role: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub domain: ::prost::alloc::string::String,
+    /// Empty: `email`.
+    #[prost(string, tag = "7")]
+    pub name_claim: ::prost::alloc::string::String,
+    /// 0: an hour, and a day.
+    #[prost(uint32, tag = "8")]
+    pub check_seconds: u32,
+    #[prost(uint32, tag = "9")]
+    pub grace_seconds: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRole {
+    /// A value of the claim `roles` or `groups`.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetProviderRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetProviderRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// Absent: removes the provider.
+    #[prost(message, optional, tag = "2")]
+    pub provider: ::core::option::Option<Provider>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProviderReply {
+    /// Absent: there is none. Those below an operator get only its issuer.
+    #[prost(message, optional, tag = "1")]
+    pub provider: ::core::option::Option<Provider>,
+    /// Why the last check of its people failed; empty: it did not.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BeginSignInRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub environment: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub redirect_url: ::prost::alloc::string::String,
+    /// True: the provider must not use a session of its own.
+    #[prost(bool, tag = "4")]
+    pub fresh: bool,
+    /// True: the account becomes that of the caller, who must have a session.
+    #[prost(bool, tag = "5")]
+    pub connect: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BeginSignInReply {
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// The browser keeps this for `FinishSignIn`. It is encrypted, and any leader can read it.
+    #[prost(string, tag = "2")]
+    pub attempt: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishSignInRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The environment to whose address the provider has sent the browser.
+    #[prost(string, tag = "2")]
+    pub environment: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub attempt: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub code: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub state: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
@@ -9572,6 +9715,163 @@ pub mod access_client {
                 .insert(GrpcMethod::new("rebound.v1.Access", "ShareReport"));
             self.inner.unary(req, path, codec).await
         }
+        /// Gives a user another name. Her id, her access and her visits stay.
+        pub async fn rename_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RenameUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/RenameUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "RenameUser"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Revokes a user for good, and puts a pseudonym in the place of her name in all answers but the audit log's.
+        pub async fn forget_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ForgetUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/ForgetUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "ForgetUser"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Says which of the names in a list of stores match nobody with access.
+        pub async fn unmatched(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Names>,
+        ) -> std::result::Result<tonic::Response<super::Names>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/Unmatched",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "Unmatched"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads the environment's provider of OpenID Connect, without its secret.
+        pub async fn get_provider(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetProviderRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProviderReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/GetProvider",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "GetProvider"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets or removes it. A new provider must answer.
+        pub async fn set_provider(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetProviderRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProviderReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/SetProvider",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "SetProvider"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Says where a browser signs in at an environment's provider.
+        pub async fn begin_sign_in(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BeginSignInRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BeginSignInReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/BeginSignIn",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "BeginSignIn"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Redeems the provider's code for a session.
+        pub async fn finish_sign_in(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinishSignInRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignInReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/FinishSignIn",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "FinishSignIn"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -9665,6 +9965,44 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::ShareReportRequest>,
         ) -> std::result::Result<tonic::Response<super::LinkReply>, tonic::Status>;
+        /// Gives a user another name. Her id, her access and her visits stay.
+        async fn rename_user(
+            &self,
+            request: tonic::Request<super::RenameUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status>;
+        /// Revokes a user for good, and puts a pseudonym in the place of her name in all answers but the audit log's.
+        async fn forget_user(
+            &self,
+            request: tonic::Request<super::ForgetUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status>;
+        /// Says which of the names in a list of stores match nobody with access.
+        async fn unmatched(
+            &self,
+            request: tonic::Request<super::Names>,
+        ) -> std::result::Result<tonic::Response<super::Names>, tonic::Status>;
+        /// Reads the environment's provider of OpenID Connect, without its secret.
+        async fn get_provider(
+            &self,
+            request: tonic::Request<super::GetProviderRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProviderReply>, tonic::Status>;
+        /// Sets or removes it. A new provider must answer.
+        async fn set_provider(
+            &self,
+            request: tonic::Request<super::SetProviderRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProviderReply>, tonic::Status>;
+        /// Says where a browser signs in at an environment's provider.
+        async fn begin_sign_in(
+            &self,
+            request: tonic::Request<super::BeginSignInRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BeginSignInReply>,
+            tonic::Status,
+        >;
+        /// Redeems the provider's code for a session.
+        async fn finish_sign_in(
+            &self,
+            request: tonic::Request<super::FinishSignInRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignInReply>, tonic::Status>;
     }
     /// Who may connect: users, secrets and certificates. Also the audit log.
     #[derive(Debug)]
@@ -10351,6 +10689,315 @@ pub mod access_server {
                     };
                     Box::pin(fut)
                 }
+                "/rebound.v1.Access/RenameUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenameUserSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::RenameUserRequest>
+                    for RenameUserSvc<T> {
+                        type Response = super::Holder;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RenameUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::rename_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenameUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/ForgetUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForgetUserSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::ForgetUserRequest>
+                    for ForgetUserSvc<T> {
+                        type Response = super::Holder;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForgetUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::forget_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForgetUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/Unmatched" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnmatchedSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::Names>
+                    for UnmatchedSvc<T> {
+                        type Response = super::Names;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Names>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::unmatched(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnmatchedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/GetProvider" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetProviderSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::GetProviderRequest>
+                    for GetProviderSvc<T> {
+                        type Response = super::ProviderReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetProviderRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::get_provider(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetProviderSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/SetProvider" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetProviderSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::SetProviderRequest>
+                    for SetProviderSvc<T> {
+                        type Response = super::ProviderReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetProviderRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::set_provider(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetProviderSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/BeginSignIn" => {
+                    #[allow(non_camel_case_types)]
+                    struct BeginSignInSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::BeginSignInRequest>
+                    for BeginSignInSvc<T> {
+                        type Response = super::BeginSignInReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BeginSignInRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::begin_sign_in(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BeginSignInSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/FinishSignIn" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinishSignInSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::FinishSignInRequest>
+                    for FinishSignInSvc<T> {
+                        type Response = super::SignInReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinishSignInRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::finish_sign_in(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinishSignInSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -10685,6 +11332,9 @@ pub struct Visit {
     /// The pushed version that reads its photos, as `NAME@PREFIX`; empty: none.
     #[prost(string, tag = "16")]
     pub version: ::prost::alloc::string::String,
+    /// The id of its rep; empty if she is no user.
+    #[prost(string, tag = "17")]
+    pub rep_id: ::prost::alloc::string::String,
 }
 /// What a visit's report says, in short.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
@@ -10710,6 +11360,9 @@ pub struct VisitFindings {
     /// True if the photos show only a part of a shelf that an earlier visit saw.
     #[prost(bool, tag = "8")]
     pub part_of_shelf: bool,
+    /// Actions and gaps that have no answer.
+    #[prost(uint32, tag = "9")]
+    pub undone: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportRequest {
@@ -11360,6 +12013,25 @@ pub struct CorrectionAuthor {
     #[prost(uint32, tag = "3")]
     pub waiting: u32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChooseRecogniserRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// One of the choices; empty: it stays.
+    #[prost(string, tag = "2")]
+    pub recogniser: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChooseRecogniserReply {
+    #[prost(string, tag = "1")]
+    pub recogniser: ::prost::alloc::string::String,
+    /// Those that ship for shelves, and those that were pushed for the environment.
+    #[prost(string, repeated, tag = "2")]
+    pub choices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The choices that a worker has offered lately, or that workers fetch by themselves.
+    #[prost(string, repeated, tag = "3")]
+    pub offered: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum VisitState {
@@ -11743,6 +12415,56 @@ pub mod shelf_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("rebound.v1.Shelf", "DeleteVisit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Like `DeleteVisit`, for whoever may add photos. The visit must be open, or have no photos.
+        pub async fn cancel_visit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteVisitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteVisitReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/CancelVisit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "CancelVisit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads or chooses the recogniser of the environment's new visits.
+        pub async fn choose_recogniser(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChooseRecogniserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChooseRecogniserReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/ChooseRecogniser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "ChooseRecogniser"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns one visit.
@@ -12275,6 +12997,22 @@ pub mod shelf_server {
             request: tonic::Request<super::DeleteVisitRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteVisitReply>,
+            tonic::Status,
+        >;
+        /// Like `DeleteVisit`, for whoever may add photos. The visit must be open, or have no photos.
+        async fn cancel_visit(
+            &self,
+            request: tonic::Request<super::DeleteVisitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteVisitReply>,
+            tonic::Status,
+        >;
+        /// Reads or chooses the recogniser of the environment's new visits.
+        async fn choose_recogniser(
+            &self,
+            request: tonic::Request<super::ChooseRecogniserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChooseRecogniserReply>,
             tonic::Status,
         >;
         /// Returns one visit.
@@ -12934,6 +13672,94 @@ pub mod shelf_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteVisitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/CancelVisit" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelVisitSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::DeleteVisitRequest>
+                    for CancelVisitSvc<T> {
+                        type Response = super::DeleteVisitReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteVisitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::cancel_visit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelVisitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/ChooseRecogniser" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChooseRecogniserSvc<T: Shelf>(pub Arc<T>);
+                    impl<
+                        T: Shelf,
+                    > tonic::server::UnaryService<super::ChooseRecogniserRequest>
+                    for ChooseRecogniserSvc<T> {
+                        type Response = super::ChooseRecogniserReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChooseRecogniserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::choose_recogniser(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChooseRecogniserSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -16241,6 +17067,9 @@ pub struct InsightDaysReply {
     /// How many stored reports are not among the facts yet.
     #[prost(uint64, tag = "3")]
     pub waiting: u64,
+    /// The files know people by their handles. These people have another name.
+    #[prost(message, repeated, tag = "4")]
+    pub names: ::prost::alloc::vec::Vec<PersonName>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InsightDay {
@@ -16351,6 +17180,13 @@ pub struct AnswerDrawRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AnswerDrawReply {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PersonName {
+    #[prost(string, tag = "1")]
+    pub handle: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod insight_client {
@@ -17191,6 +18027,9 @@ pub struct ResumeUploadRequest {
     /// At most 1 MiB.
     #[prost(bytes = "bytes", tag = "4")]
     pub content: ::prost::bytes::Bytes,
+    /// What `Begin` got. With it, a leader that does not know the upload begins it again at byte 0.
+    #[prost(message, optional, tag = "5")]
+    pub photo: ::core::option::Option<CheckUploadRequest>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadProgress {

@@ -9,6 +9,7 @@ pub mod files;
 pub mod memory;
 pub mod peers;
 mod place_error;
+pub mod providers;
 pub mod receivers;
 pub mod recording;
 pub mod restore;

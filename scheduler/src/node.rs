@@ -391,14 +391,15 @@ impl Node {
         let call = Call::begin(&inputs);
         let out = self.replica.handle(self.clock.now(), &mut inputs.into_iter());
         self.slow.end(call, &out);
+        // A call that gets its answer must find its change among the users.
+        self.users.update(self.replica.state());
         self.dispatch(out, received).await;
     }
 
-    /// Propagates changes of the state. Users and secrets go to [`Users`]. Members and the cluster version go to the
-    /// roster and to the connections to other servers. If the state no longer admits this server, the server stops.
+    /// Passes the members and the cluster version to the roster and to the connections to other servers. If the state no
+    /// longer admits this server, the server stops.
     fn follow_members(&mut self) {
         let state = self.replica.state();
-        self.users.update(state);
         let is_rolling = state.rolls.active().is_some();
         self.roster.conditions().set_rolling(is_rolling);
         let changed = (state.meta().members_changed, state.version());

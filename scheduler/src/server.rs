@@ -29,6 +29,7 @@ use crate::drivers::credentials::ServerCredentials;
 use crate::drivers::files::{ConfiguredHolders, Files};
 use crate::drivers::peers::Peers;
 use crate::drivers::peers::roster::Roster;
+use crate::drivers::providers::ProviderCalls;
 use crate::drivers::receivers::ReportReceivers;
 use crate::drivers::recording::Recorder;
 use crate::drivers::samples::Samples;
@@ -308,13 +309,24 @@ fn wire_service(
     cloud: Arc<dyn Cloud>,
 ) -> Result<AgentStreams, StartError> {
     let (config, roster) = (host.config.clone(), host.roster.clone());
+    let receivers = ReportReceivers::new(roster.cluster(), &config).map_err(StartError::Reports)?;
+    let allowed = config
+        .web
+        .providers
+        .iter()
+        .filter_map(|url| url.parse().ok())
+        .collect();
     let backend = Backend {
         node: Arc::new(handle.clone()),
         host: Arc::new(host),
         rolling: roll::Roller::start(&config, &cloud, handle, &roster),
         files: Arc::new(files),
         account: Arc::new(ThisAccount::new(config.clone(), cloud, roster.cluster())),
-        receivers: Arc::new(ReportReceivers::new(roster.cluster(), &config).map_err(StartError::Reports)?),
+        providers: Arc::new(ProviderCalls {
+            client: receivers.client.clone(),
+            allowed,
+        }),
+        receivers: Arc::new(receivers),
         users: users.clone(),
     };
     let scheduler = Arc::new(Service::new(backend, certificates(&config)?));

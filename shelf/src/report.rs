@@ -505,6 +505,11 @@ impl Report {
     pub fn is_partial(&self) -> bool {
         self.warnings.iter().any(|one| one.problem == Problem::Partial)
     }
+
+    /// True if nobody has closed the visit or added a photo. It says nothing about its store.
+    pub fn is_abandoned(&self) -> bool {
+        self.is_partial() && self.shelves.is_empty()
+    }
 }
 
 impl Photos {

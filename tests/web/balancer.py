@@ -84,7 +84,7 @@ def last_change() -> int:
 def page_file(target: str) -> Path | None:
     """The file in the working tree that a server would send for this path."""
     path = re.sub(r"@tree\d+/", "", urlsplit(target).path[1:])
-    name = path.removeprefix("assets/") if path.startswith("assets/") else f"{path or 'home'}/index.html"
+    name = path.removeprefix("assets/") if path.startswith("assets/") else f"{path.split('/')[0] or 'home'}/index.html"
     file = (PAGES / name).resolve()
     return file if file.is_relative_to(PAGES) and file.is_file() else None
 

@@ -136,7 +136,7 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
     expect(desktop.get_by_text("Approved by page-operator")).to_be_visible()
     step(desktop, "corrections")
     desktop.get_by_role("link", name="Visit", exact=True).first.click()
-    desktop.get_by_role("heading", name="Products found").click()
+    desktop.get_by_role("heading", name="All named products").click()
     tap(desktop, "Tea our1")
     tap(desktop, "This product is not here")
     expect(desktop.get_by_text("9 found, 1 missing, of 10")).to_be_attached()
@@ -145,7 +145,7 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
 def test_the_buttons_stay_under_her_finger_when_a_corrected_pack_leaves_the_list(team, phone):
     team.visit("a", "101", (AISLE, None))
     open_as_rep(phone, team, "a")
-    phone.get_by_role("heading", name="Products found").click()
+    phone.get_by_role("heading", name="All named products").click()
     tap(phone, "Tea our1")
     expect(phone.get_by_role("button", name="This product is not here")).to_be_visible()
     # These requests wait until `unroute`.
@@ -188,7 +188,7 @@ def test_the_next_visit_does_not_repeat_a_corrected_mistake_on_real_shelves(
     assert facings(wrong, sku) > 1
     open_as_rep(phone, team, wrong.id)
     expect(phone.get_by_text("These figures may be too high")).to_be_visible()
-    phone.get_by_role("heading", name="Products found").click()
+    phone.get_by_role("heading", name="All named products").click()
     for name in [next(one[1] for one in products if one[0] == sku), "Pack 1", "Not in our catalogue", "Also these"]:
         tap(phone, name)
     expect(phone.locator(".saved")).to_contain_text(re.compile(r"\d packs: Not in our catalogue"))

@@ -108,7 +108,7 @@ def test_a_reviewer_answers_with_one_key_each(team: Team, desktop: Page, step: C
     page.on("request", lambda one: sent.append(one.post_data_json) if one.url.endswith("/answer") else None)
     visit(team, "a", ["101", "102", "103"])
     sign_in(page, team.cluster, team.environment, role="operator")
-    expect(page.locator("[data-figure=share] .reviewed")).to_have_text("Unchecked")
+    expect(page.locator("[data-figure=share] .reviewed")).to_have_text("Not reviewed")
     page.locator(".menu .review").click()
     page.get_by_role("button", name="Review packs").click()
 

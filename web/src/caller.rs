@@ -20,7 +20,7 @@ use crate::{Channel, ClientAddress, Config, Problem, Web};
 pub(crate) const SECURE_COOKIE: &str = "__Host-rebound";
 /// The session cookie over plain HTTP, where browsers refuse that prefix.
 const PLAIN_COOKIE: &str = "rebound";
-/// The header in which a page says for whom it acts: `ENVIRONMENT/NAME`, percent-encoded. All tabs share the cookie, so
+/// The header in which a page says for whom it acts: `ENVIRONMENT/HANDLE`, percent-encoded. All tabs share the cookie, so
 /// that may be somebody else's by now.
 const PERSON_HEADER: &str = "rebound-person";
 /// The same as a parameter of the query, for images and downloads. Also the field of a refusal.
@@ -160,7 +160,7 @@ impl Caller {
             .who_am_i(v1::WhoAmIRequest::default())
             .await?
             .into_inner();
-        Ok(*named != format!("{}/{}", who.environment, who.name))
+        Ok(*named != format!("{}/{}", who.environment, who.handle))
     }
 
     /// The name of the session cookie. Over HTTPS it must be set with `Secure`.

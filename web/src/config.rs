@@ -26,6 +26,13 @@ pub struct Config {
     pub public_url: Option<String>,
     /// Addresses or networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
     pub trusted_proxies: Vec<String>,
+    /// The origins of your own apps that call the API with a token, such as `capacitor://localhost`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<String>,
+    /// The addresses of providers of OpenID Connect that the servers may call, besides Entra ID, Google and Okta. Each ends
+    /// with `/`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub providers: Vec<String>,
     /// After SIGTERM, `/healthz` fails for this many seconds before the server stops, so that a load balancer sends no more
     /// requests by then.
     pub drain_s: u8,
@@ -47,6 +54,8 @@ impl Default for Config {
             plain: false,
             public_url: None,
             trusted_proxies: Vec::new(),
+            origins: Vec::new(),
+            providers: Vec::new(),
             drain_s: 0,
             connections: 8_192,
             connections_per_address: 2_048,
@@ -78,6 +87,29 @@ impl Config {
         if let Some(bad) = self.trusted_proxies.iter().find(|text| network(text).is_none()) {
             let why = format!("{bad:?} is no address or network, such as \"10.0.0.0/16\"");
             return fault("trusted_proxies", &why);
+        }
+        let is_app = |origin: &&String| {
+            origin
+                .split_once("://")
+                .is_some_and(|(_, host)| !host.contains('*') && is_origin(&format!("http://{host}")))
+        };
+        if let Some(bad) = self.origins.iter().find(|origin| !is_app(origin)) {
+            return fault(
+                "origins",
+                &format!("{bad:?} must be a scheme and a host, such as \"https://app.example.com\""),
+            );
+        }
+        let is_folder = |url: &&String| {
+            url.ends_with('/')
+                && url
+                    .parse::<http::Uri>()
+                    .is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")))
+        };
+        if let Some(bad) = self.providers.iter().find(|url| !is_folder(url)) {
+            return fault(
+                "providers",
+                &format!("{bad:?} must be the beginning of URLs, such as \"https://id.example.com/\""),
+            );
         }
         for (field, value, least, most) in [
             ("connections", self.connections, 1, CONNECTIONS_MAX),

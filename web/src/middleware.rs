@@ -1,10 +1,15 @@
 //! What happens to every request and every answer: see [`around`].
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
+use tower::{Layer, ServiceExt};
+use tower_http::cors::{Any, CorsLayer};
 
 use crate::caller::{host, text};
 use crate::listener::Peer;
@@ -37,7 +42,9 @@ pub(crate) async fn around(State(web): State<Web>, request: Request, next: Next)
     let route = route.map_or("none", MatchedPath::as_str).to_owned();
     let has_own_certificate = web.config.certificate.is_some();
     let is_tls = head.extensions.get::<Peer>().is_some_and(|peer| peer.is_tls);
-    let is_allowed = head.method.is_safe() || is_same_origin(&head, &web.config);
+    let is_allowed = head.method.is_safe()
+        || head.extensions.get::<Listed>().is_some()
+        || is_same_origin(&head, &web.config);
     let route_it = |request| async move {
         if is_allowed {
             return as_problem(next.run(request).await).await;
@@ -59,6 +66,41 @@ pub(crate) async fn around(State(web): State<Web>, request: Request, next: Next)
     }
     let status = response.status().as_str().to_owned();
     metrics::counter!("rebound_web_requests_total", "route" => route, "status" => status).increment(1);
+    response
+}
+
+/// Marks a request of an app from one of [`Config::origins`].
+#[derive(Clone)]
+struct Listed;
+
+pub(crate) fn cors(config: &Arc<Config>) -> (Arc<Config>, CorsLayer) {
+    let cors = CorsLayer::very_permissive()
+        .allow_credentials(false)
+        .expose_headers(Any)
+        .max_age(Duration::from_secs(3600));
+    (config.clone(), cors)
+}
+
+/// Opens the API to the listed origins. Their apps present a token: a cookie that comes with them does not count.
+pub(crate) async fn across_origins(
+    State((config, cors)): State<(Arc<Config>, CorsLayer)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let headers = request.headers();
+    let is_listed = text(headers, "origin").is_some_and(|origin| {
+        config
+            .origins
+            .iter()
+            .any(|listed| listed.eq_ignore_ascii_case(origin))
+    });
+    if !is_listed || text(headers, "sec-fetch-site") == Some("same-origin") {
+        return next.run(request).await;
+    }
+    request.headers_mut().remove(header::COOKIE);
+    request.extensions_mut().insert(Listed);
+    let Ok(mut response) = cors.layer(next).oneshot(request).await;
+    response.headers_mut().remove(header::SET_COOKIE);
     response
 }
 

@@ -23,13 +23,15 @@ use crate::{Path, Problem, Web};
 pub type PageFiles = &'static [(&'static str, &'static [u8])];
 
 /// The address of each page, and its file.
-const PAGES: [(&str, &str); 6] = [
+const PAGES: [(&str, &str); 8] = [
     ("/", "home/index.html"),
     ("/map", "map/index.html"),
     ("/office", "office/index.html"),
     ("/rep", "rep/index.html"),
     ("/shared", "shared/index.html"),
     ("/signin", "signin/index.html"),
+    ("/signin/{environment}", "signin/index.html"),
+    ("/settings", "settings/index.html"),
 ];
 
 /// Browsers keep such a file, but ask whether it has changed. So an upgrade reaches them at once.

@@ -11,6 +11,8 @@ use crate::streams::{self, Streams};
 use crate::{Problem, Routes, Web, middleware, openapi, pages};
 
 mod catalogues;
+mod environment;
+mod exports;
 mod fleet;
 mod insight;
 mod inventory;
@@ -19,8 +21,10 @@ mod map;
 mod map_stream;
 mod people;
 mod photos;
+mod provider;
 mod server;
 mod session;
+mod smaller;
 mod tus;
 mod visits;
 
@@ -39,6 +43,9 @@ fn api() -> Routes {
     Routes::with_openapi(openapi::Head::openapi())
         .merge(visits::routes())
         .merge(catalogues::routes())
+        .merge(environment::routes())
+        .merge(exports::routes())
+        .merge(provider::routes())
         .merge(fleet::routes())
         .merge(insight::routes())
         .merge(inventory::routes())
@@ -58,7 +65,8 @@ pub(crate) fn router(web: Web, connections_max: usize) -> Router {
     let description = Bytes::from(openapi::complete(&description));
     let description = ([(header::CONTENT_TYPE, "application/json")], description);
     let unknown = || async { Problem::not_found("there is no such route; /v1/openapi.json lists them") };
-    router
+    let origins = middleware::cors(&web.config);
+    let router = router
         .route("/v1/openapi.json", get(|| async { description }))
         .merge(pages::routes(web.pages))
         .fallback(unknown)
@@ -71,7 +79,15 @@ pub(crate) fn router(web: Web, connections_max: usize) -> Router {
             web.clone(),
             middleware::around,
         ))
-        .with_state(web)
+        .with_state(web);
+    // Layers of a router come after its choice of the method, so these wrap it.
+    Router::new()
+        .fallback_service(router)
+        .layer(axum::middleware::from_fn_with_state(
+            origins,
+            middleware::across_origins,
+        ))
+        .layer(axum::middleware::map_request(tus::override_method))
 }
 
 #[cfg(test)]

@@ -10,8 +10,9 @@ use rebound_api::visits::Store;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Out, Table, clean};
-use rebound_insight::review::{Sample, decode, table as reviews};
-use rebound_insight::{Answer, Day, Dimension, Figure, Period, Query, Row, Sort, View, export};
+use rebound_insight::export::Exported;
+use rebound_insight::review::{Sample, decode};
+use rebound_insight::{Answer, Dimension, Figure, Period, Query, Row, Sort, View, export};
 use rebound_proto::v1;
 use serde_json::json;
 use tempfile::NamedTempFile;
@@ -484,13 +485,14 @@ async fn export(ctx: &mut Context, args: &ExportArgs) -> Result<(), Failure> {
     let client = ctx.client();
     let reply = client.insight_days().await?;
     let mut sheets = Vec::new();
-    let heads = rebound_insight::Table::ALL
-        .into_iter()
-        .map(export::csv_head)
-        .chain([reviews::csv_head()]);
-    for (table, head) in export::tables().into_iter().zip(heads).filter(|_| args.csv) {
+    let names = reply
+        .names
+        .iter()
+        .map(|person| (person.handle.clone(), person.name.clone()))
+        .collect();
+    for (at, table) in export::tables().into_iter().enumerate().filter(|_| args.csv) {
         let mut sheet = Draft::new(args.folder.join(format!("{table}.csv")))?;
-        sheet.0.write_all(head.as_bytes())?;
+        sheet.0.write_all(Exported::csv_head(at).as_bytes())?;
         sheets.push(sheet);
     }
     let (mut days, mut invented, mut reviewed) = (0, false, BTreeSet::new());
@@ -508,19 +510,13 @@ async fn export(ctx: &mut Context, args: &ExportArgs) -> Result<(), Failure> {
         if sample.draws.iter().any(|draw| draw.is_answered()) {
             reviewed.insert(date.first_of_month());
         }
-        let day = Day::open(&files).map_err(failed)?;
-        for (at, table) in export::tables().into_iter().enumerate() {
-            let content = match (rebound_insight::Table::ALL.get(at), args.csv) {
-                (Some(table), true) => export::csv_lines(date, &day, *table),
-                (Some(table), false) => export::parquet(&day, *table),
-                (None, true) => reviews::csv_lines(&sample),
-                (None, false) => reviews::parquet(&sample),
-            };
-            let content = content.map_err(failed)?;
-            if let Some(sheet) = sheets.get_mut(at) {
-                sheet.0.write_all(&content)?;
-            } else {
-                let mut file = Draft::new(args.folder.join(export::path(table, &reply.environment, date)))?;
+        let day = Exported::new(date, &files, sample, &names).map_err(failed)?;
+        for (at, sheet) in sheets.iter_mut().enumerate() {
+            sheet.0.write_all(&day.csv(at).map_err(failed)?)?;
+        }
+        if !args.csv {
+            for (path, content) in day.parquet(&reply.environment).map_err(failed)? {
+                let mut file = Draft::new(args.folder.join(path))?;
                 file.0.write_all(&content)?;
                 file.finish()?;
             }

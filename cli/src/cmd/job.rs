@@ -250,7 +250,7 @@ async fn cancel(ctx: &mut Context, jobs: &[u64]) -> Result<Exit, Failure> {
                 "cancelled" => format!(
                     "Job {} is cancelled; it keeps {}.",
                     view.job,
-                    counted(view.succeeded + view.failed, "result")
+                    counted(view.summary.succeeded + view.summary.failed, "result")
                 ),
                 state => format!("Job {} is {state}: it had ended before.", view.job),
             };
@@ -282,17 +282,18 @@ fn table(views: &[JobView], with_environment: bool) -> Table {
     let mut table = Table::new(&columns);
     for view in views {
         let id = view.job.to_string();
-        let first = std::iter::once(id.as_str()).chain(with_environment.then_some(view.environment.as_str()));
+        let first =
+            std::iter::once(id.as_str()).chain(with_environment.then_some(view.summary.environment.as_str()));
         table.row(first.chain([
-            view.name.as_str(),
-            &view.recogniser,
+            view.summary.name.as_str(),
+            &view.summary.recogniser,
             view.status,
             &view.tasks.to_string(),
             &view.done().to_string(),
-            &view.failed.to_string(),
-            &view.priority.to_string(),
-            view.opened_at.as_deref().unwrap_or("-"),
-            view.ended_at.as_deref().unwrap_or("-"),
+            &view.summary.failed.to_string(),
+            &view.summary.priority.to_string(),
+            view.summary.opened_at.as_deref().unwrap_or("-"),
+            view.summary.ended_at.as_deref().unwrap_or("-"),
         ]));
     }
     table
@@ -306,12 +307,13 @@ fn progress_line(view: &JobView) -> String {
         "{} of {} photos, {} failed, {} given, {} waiting{}",
         view.done(),
         view.tasks,
-        view.failed,
+        view.summary.failed,
         view.given,
-        view.waiting,
+        view.summary.waiting,
         and_cancelled(view)
     );
     let why = view
+        .summary
         .waiting_for
         .as_ref()
         .map(|why| format!(" ({})", clean(why)))
@@ -327,38 +329,38 @@ fn progress_line(view: &JobView) -> String {
 fn facts(view: &JobView) -> Table {
     let mut table = Table::facts();
     table.row(["job", &view.job.to_string()]);
-    table.row(["name", &view.name]);
+    table.row(["name", &view.summary.name]);
     table.row(["state", view.status]);
-    if let Some(why) = &view.waiting_for {
+    if let Some(why) = &view.summary.waiting_for {
         table.row(["waits for", why]);
     }
-    table.row(["recogniser", &view.recogniser]);
-    if let Some(parameters) = &view.parameters {
+    table.row(["recogniser", &view.summary.recogniser]);
+    if let Some(parameters) = &view.summary.parameters {
         table.row(["parameters", &parameters.to_string()]);
     }
     table.row(["photos", &view.tasks.to_string()]);
-    table.row(["waiting", &view.waiting.to_string()]);
+    table.row(["waiting", &view.summary.waiting.to_string()]);
     table.row(["given", &view.given.to_string()]);
-    table.row(["succeeded", &view.succeeded.to_string()]);
-    table.row(["failed", &view.failed.to_string()]);
+    table.row(["succeeded", &view.summary.succeeded.to_string()]);
+    table.row(["failed", &view.summary.failed.to_string()]);
     for retry in view.retries.iter().flatten() {
         table.row(["retried by", &format!("job {retry}")]);
     }
-    if view.late > 0 {
+    if view.summary.late > 0 {
         let dropped = match view.dropped {
             0 => String::new(),
             dropped => format!(", {dropped} of them dropped"),
         };
-        table.row(["late", &format!("{}{dropped}", view.late)]);
+        table.row(["late", &format!("{}{dropped}", view.summary.late)]);
     }
     if let Some(ahead) = view.ahead {
         table.row(["ahead of it", &ahead.to_string()]);
     }
-    if let Some(at) = &view.expected_done_at {
+    if let Some(at) = &view.summary.expected_done_at {
         let late = if view.too_late { ", after its deadline" } else { "" };
         table.row(["expected", &format!("{at}{late}")]);
     }
-    table.row(["cancelled", &view.cancelled.to_string()]);
+    table.row(["cancelled", &view.summary.cancelled.to_string()]);
     if view.suspects > 0 {
         let suspects = format!(
             "{}, running when a recogniser crashed",
@@ -366,14 +368,14 @@ fn facts(view: &JobView) -> Table {
         );
         table.row(["suspects", &suspects]);
     }
-    if view.usd > 0.0 {
-        table.row(["machine time", &format!("${:.4}", view.usd)]);
+    if view.summary.usd > 0.0 {
+        table.row(["machine time", &format!("${:.4}", view.summary.usd)]);
     }
-    table.row(["priority", &view.priority.to_string()]);
+    table.row(["priority", &view.summary.priority.to_string()]);
     let times = [
-        ("opened", &view.opened_at),
-        ("deadline", &view.deadline_at),
-        ("ended", &view.ended_at),
+        ("opened", &view.summary.opened_at),
+        ("deadline", &view.summary.deadline_at),
+        ("ended", &view.summary.ended_at),
     ];
     for (name, time) in times {
         table.row([name, time.as_deref().unwrap_or("-")]);
@@ -396,10 +398,10 @@ fn facts(view: &JobView) -> Table {
         );
         table.row(["each photo", &each]);
     }
-    for (key, value) in &view.labels {
+    for (key, value) in &view.summary.labels {
         table.row(["label", &format!("{key}={value}")]);
     }
-    table.row(["environment", &view.environment]);
+    table.row(["environment", &view.summary.environment]);
     table.row(["by", &view.actor]);
     table.row(["trace", view.trace_id.as_deref().unwrap_or("-")]);
     table

@@ -180,10 +180,10 @@ impl Tally {
         failures.sort_by_key(|failure| std::cmp::Reverse(failure.photos));
         ReportView {
             job: job.job,
-            name: job.name,
+            name: job.summary.name,
             state: job.state,
             status: job.status,
-            recogniser: job.recogniser,
+            recogniser: job.summary.recogniser,
             photos,
             succeeded: self.succeeded,
             failed,

@@ -21,16 +21,38 @@ pub enum UserCommand {
     /// List users, workers with certificates, invitations and tokens
     List,
     /// End a user's access at once, on all servers
-    Revoke {
-        /// The user's name
-        name: String,
-        /// The user's environment [default: that of --in-environment, or else default; for an operator her own]
-        #[arg(long, value_name = "NAME")]
-        environment: Option<String>,
+    Revoke(UserArgs),
+    /// Give a user another name; her access and her visits stay
+    Rename {
+        #[command(flatten)]
+        user: UserArgs,
+        /// Her new name
+        new_name: String,
+    },
+    /// Revoke a user for good, and put a pseudonym in the place of her name
+    Forget {
+        #[command(flatten)]
+        user: UserArgs,
+        /// She is no user: only apps or folders have named her as the rep of visits
+        #[arg(long)]
+        unlisted: bool,
+        /// Confirm it; it cannot be undone
+        #[arg(long, required = true)]
+        yes: bool,
     },
     /// Single tokens and invitations of users: list, revoke
     #[command(subcommand)]
     Token(TokenCommand),
+}
+
+/// Names a user who exists.
+#[derive(Debug, Args)]
+pub struct UserArgs {
+    /// The user's name or id
+    name: String,
+    /// The user's environment [default: that of --in-environment, or else default; for an operator her own]
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
 }
 
 /// The subcommands of `rebound user token`.
@@ -149,7 +171,33 @@ pub async fn run(ctx: &mut Context, command: UserCommand) -> Result<Exit, Failur
         UserCommand::List => list(ctx).await,
         UserCommand::Token(TokenCommand::List) => token::list(ctx, token::Of::Users).await,
         UserCommand::Token(TokenCommand::Revoke(args)) => token::revoke(ctx, args).await,
-        UserCommand::Revoke { name, environment } => {
+        UserCommand::Rename { user, new_name } => {
+            let environment = environment_of(ctx, user.environment).await?;
+            let changed = ctx
+                .client()
+                .rename_user(v1::RenameUserRequest {
+                    timeout_us: 0,
+                    environment,
+                    name: user.name,
+                    new_name,
+                })
+                .await?;
+            show_name(ctx, changed)
+        }
+        UserCommand::Forget { user, unlisted, .. } => {
+            let environment = environment_of(ctx, user.environment).await?;
+            let changed = ctx
+                .client()
+                .forget_user(v1::ForgetUserRequest {
+                    timeout_us: 0,
+                    environment,
+                    name: user.name,
+                    unlisted,
+                })
+                .await?;
+            show_name(ctx, changed)
+        }
+        UserCommand::Revoke(UserArgs { name, environment }) => {
             let environment = environment_of(ctx, environment).await?;
             ctx.client().revoke_user(&environment, &name).await?;
             let view = RevokedView {
@@ -163,9 +211,17 @@ pub async fn run(ctx: &mut Context, command: UserCommand) -> Result<Exit, Failur
                     view.name, view.environment
                 ))
             })?;
+            ctx.out.note("To let the same person in again, use her id from `rebound user list`. A link for her name adds a namesake.");
             Ok(Exit::Ok)
         }
     }
+}
+
+fn show_name(ctx: &mut Context, user: v1::Holder) -> Result<Exit, Failure> {
+    ctx.out.one(&HolderView::from(user), |out, view| {
+        out.line(&clean(&format!("This user is now called {}.", view.name)))
+    })?;
+    Ok(Exit::Ok)
 }
 
 async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
@@ -266,7 +322,7 @@ async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
                 view.state,
                 view.expires.as_deref().unwrap_or_default(),
                 &view.by,
-                view.id.as_deref().unwrap_or_default(),
+                view.id.as_deref().or(view.user_id.as_deref()).unwrap_or_default(),
             ]);
         }
         out.table(&mut table)

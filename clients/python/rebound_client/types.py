@@ -52,6 +52,10 @@ class CatalogueRevision(TypedDict):
     targets: int
 
 
+class ChosenRecogniser(TypedDict):
+    recogniser: str
+
+
 class CorrectionAuthor(TypedDict):
     """
     Somebody who has made corrections.
@@ -91,6 +95,10 @@ class FeedPage(TypedDict):
 
 
 FileBytes: TypeAlias = bytes
+
+
+class Forgetting(TypedDict):
+    unlisted: NotRequired[bool | None]
 
 
 class ImportColumn(TypedDict):
@@ -189,9 +197,9 @@ class Invitee(TypedDict):
     role: str
 
 
-class Job(TypedDict):
+class JobSummary(TypedDict):
     """
-    A list of photos that share one recogniser.
+    What the command line and the HTTP API say alike about a job.
     """
 
     cancelled: int
@@ -200,30 +208,17 @@ class Job(TypedDict):
     environment: str
     expected_done_at: NotRequired[str | None]
     failed: int
-    id: str
     labels: dict[str, str]
     late: int
     name: str
     opened_at: NotRequired[str | None]
     parameters: NotRequired[Any]
-    photos: int
     priority: int
     recogniser: str
-    running: int
-    state: str
     succeeded: int
     usd: float
     waiting: int
     waiting_for: NotRequired[str | None]
-
-
-class JobPage(TypedDict):
-    """
-    Jobs, the newest first.
-    """
-
-    jobs: list[Job]
-    next: NotRequired[str | None]
 
 
 class LearntPicture(TypedDict):
@@ -575,6 +570,11 @@ class NewAnswer(TypedDict):
     verdict: str
 
 
+class NewAttempt(TypedDict):
+    connect: NotRequired[bool]
+    fresh: NotRequired[bool]
+
+
 class NewBan(TypedDict):
     pool: str
     seconds: int
@@ -606,6 +606,10 @@ class NewLink(TypedDict):
     seconds: NotRequired[int | None]
 
 
+class NewRetention(TypedDict):
+    seconds: int
+
+
 class NewShare(TypedDict):
     seconds: NotRequired[int | None]
 
@@ -624,6 +628,10 @@ class NewVisit(TypedDict):
     recogniser: NotRequired[str | None]
     rep: NotRequired[str | None]
     store: str
+
+
+class NewWebhook(TypedDict):
+    url: str
 
 
 class PackBox(TypedDict):
@@ -645,6 +653,10 @@ class PackPlace(TypedDict):
     job: str
     task: int
     visit: str
+
+
+class PersonName(TypedDict):
+    name: str
 
 
 class PersonSecret(TypedDict):
@@ -729,6 +741,30 @@ class ProductPicture(TypedDict):
 
     picture: str
     revision: int
+
+
+class Provider(TypedDict):
+    check_seconds: NotRequired[int]
+    client_id: str
+    client_secret: NotRequired[str]
+    default_role: NotRequired[str]
+    domain: NotRequired[str]
+    grace_seconds: NotRequired[int]
+    issuer: str
+    name_claim: NotRequired[str]
+    roles: NotRequired[dict[str, str]]
+
+
+class ProviderAnswer(TypedDict):
+    attempt: str
+    code: str
+    state: str
+
+
+class RecogniserChoices(TypedDict):
+    choices: list[str]
+    offered: list[str]
+    recogniser: str
 
 
 class Store(TypedDict):
@@ -868,6 +904,17 @@ class ReportWarning(TypedDict):
     text: str
 
 
+class Retention(TypedDict):
+    """
+    The uploaded photos of an environment.
+    """
+
+    bytes: int
+    photos: int
+    quota_bytes: int
+    seconds: int
+
+
 ReviewHelp: TypeAlias = Literal[
     'picture', 'newer-picture', 'another-side', 'look-alikes'
 ]
@@ -925,8 +972,12 @@ class Session(TypedDict):
     Who the caller is.
     """
 
+    connected: bool
+    ends_at: NotRequired[str | None]
     environment: str
     expires_at: NotRequired[str | None]
+    handle: str
+    id: NotRequired[str | None]
     login: str
     name: str
     role: str
@@ -935,6 +986,11 @@ class Session(TypedDict):
 
 class SignIn(TypedDict):
     secret: str
+
+
+class SignInAttempt(TypedDict):
+    attempt: str
+    url: str
 
 
 class SkippedLine(TypedDict):
@@ -1064,6 +1120,7 @@ class VisitFindings(TypedDict):
     part_of_shelf: bool
     score_at_least: NotRequired[float | None]
     unanswered: int
+    undone: int
 
 
 class VisitPack(TypedDict):
@@ -1133,6 +1190,7 @@ class VisitSummary(TypedDict):
     live_jobs: int
     name: str
     rep: NotRequired[str | None]
+    rep_id: NotRequired[str | None]
     report: NotRequired[int | None]
     same_photos: NotRequired[list[str]]
     score: NotRequired[float | None]
@@ -1140,6 +1198,22 @@ class VisitSummary(TypedDict):
     store: NotRequired[str | None]
     store_name: NotRequired[str | None]
     version: NotRequired[str | None]
+
+
+class Webhook(TypedDict):
+    disabled: bool
+    error: NotRequired[str | None]
+    undelivered: int
+    url: NotRequired[str | None]
+
+
+class WebhookKey(TypedDict):
+    key: str
+
+
+class WebhookTest(TypedDict):
+    answer: str
+    ok: bool
 
 
 class CatalogueContents(CatalogueRevision):
@@ -1157,6 +1231,12 @@ class CatalogueList(TypedDict):
     """
 
     catalogues: list[CatalogueRevision]
+
+
+class CompanySignIn(TypedDict):
+    error: NotRequired[str | None]
+    provider: NotRequired[Provider | None]
+    url: str
 
 
 class CorrectionSample(TypedDict):
@@ -1232,6 +1312,26 @@ class InventoryItem(TypedDict):
     state: NotRequired[str | None]
     stray: NotRequired[bool]
     usd_per_month: NotRequired[float | None]
+
+
+class Job(JobSummary):
+    """
+    A list of photos that share one recogniser.
+    """
+
+    id: str
+    photos: int
+    running: int
+    state: str
+
+
+class JobPage(TypedDict):
+    """
+    Jobs, the newest first.
+    """
+
+    jobs: list[Job]
+    next: NotRequired[str | None]
 
 
 class MapDecision(TypedDict):
@@ -1365,7 +1465,10 @@ class Person(TypedDict):
     A person or a program.
     """
 
+    account: NotRequired[str | None]
     by: str
+    handle: str
+    id: NotRequired[str | None]
     name: str
     revoked: bool
     role: str

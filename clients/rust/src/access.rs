@@ -75,6 +75,44 @@ impl Client {
         reply.await.map(|_| ())
     }
 
+    /// Gives a user another name.
+    pub async fn rename_user(&self, request: v1::RenameUserRequest) -> Result<v1::Holder, ClientError> {
+        let make = |timeout_us| v1::RenameUserRequest {
+            timeout_us,
+            ..request.clone()
+        };
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            access(c).rename_user(r).await
+        })
+        .await
+    }
+
+    /// Revokes a user for good, and puts a pseudonym in the place of her name.
+    pub async fn forget_user(&self, request: v1::ForgetUserRequest) -> Result<v1::Holder, ClientError> {
+        let make = |timeout_us| v1::ForgetUserRequest {
+            timeout_us,
+            ..request.clone()
+        };
+        self.call(Idempotent::No, self.limits(), make, |c, r| async {
+            access(c).forget_user(r).await
+        })
+        .await
+    }
+
+    /// Those of the names in a list of stores that match nobody with access.
+    pub async fn unmatched(&self, names: &[String]) -> Result<Vec<String>, ClientError> {
+        let make = |timeout_us| v1::Names {
+            timeout_us,
+            names: names.to_vec(),
+        };
+        Ok(self
+            .call(Idempotent::Yes, self.limits(), make, |c, r| async {
+                access(c).unmatched(r).await
+            })
+            .await?
+            .names)
+    }
+
     /// Ends a worker's certificates and its session.
     pub async fn revoke_worker(&self, name: &str) -> Result<(), ClientError> {
         let make = |timeout_us| v1::RevokeWorkerRequest {

@@ -3,7 +3,7 @@
 use rebound_proto::v1;
 use serde::Serialize;
 
-use crate::text::time_opt;
+use crate::text::{text_opt, time_opt};
 
 /// The JSON form of an invitation or a token.
 #[derive(Debug, Serialize)]
@@ -101,25 +101,36 @@ pub struct HolderView {
     pub id: Option<String>,
     /// How many more times an invitation works.
     pub uses_left: Option<u32>,
+    /// Identifies a user for good. Commands take it in the place of her name.
+    pub user_id: Option<String>,
+    /// What the audit log and certificates call a user or worker.
+    pub handle: Option<String>,
 }
 
 impl HolderView {
     /// All holders in the reply, then all secrets.
     pub fn all(reply: v1::HoldersReply) -> Vec<Self> {
-        let holder = |one: v1::Holder| HolderView {
-            kind: one.kind,
-            environment: one.environment,
-            name: one.name,
-            role: one.role,
-            state: if one.revoked { "revoked" } else { "valid" },
-            at: time_opt(one.made_us),
-            expires: time_opt(one.expires_us),
-            by: one.by,
+        let views = reply.holders.into_iter().map(Self::from);
+        views.chain(reply.secrets.into_iter().map(Self::from)).collect()
+    }
+}
+
+impl From<v1::Holder> for HolderView {
+    fn from(holder: v1::Holder) -> Self {
+        HolderView {
+            kind: holder.kind,
+            environment: holder.environment,
+            name: holder.name,
+            role: holder.role,
+            state: if holder.revoked { "revoked" } else { "valid" },
+            at: time_opt(holder.made_us),
+            expires: time_opt(holder.expires_us),
+            by: holder.by,
             id: None,
             uses_left: None,
-        };
-        let views = reply.holders.into_iter().map(holder);
-        views.chain(reply.secrets.into_iter().map(Self::from)).collect()
+            user_id: text_opt(holder.id),
+            handle: text_opt(holder.handle),
+        }
     }
 }
 
@@ -150,6 +161,8 @@ impl From<v1::SecretInfo> for HolderView {
             by: one.by,
             id: Some(one.id).filter(|id| !id.is_empty()),
             uses_left,
+            user_id: None,
+            handle: None,
         }
     }
 }

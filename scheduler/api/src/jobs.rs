@@ -9,51 +9,59 @@ use serde_json::Value;
 
 use crate::text::{hex_opt, text_opt, time_opt};
 
-/// A job, as JSON output shows it.
-#[derive(Clone, Debug, Serialize)]
-pub struct JobView {
-    pub job: u64,
+/// What the command line and the HTTP API say alike about a job.
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
+pub struct JobSummary {
     pub name: String,
     pub environment: String,
-    pub actor: String,
+    /// A pushed version is named as `NAME@PREFIX`.
     pub recogniser: String,
     /// What the recogniser's program gets with each photo.
     pub parameters: Option<Value>,
+    pub waiting: u64,
+    pub succeeded: u64,
+    pub failed: u64,
+    pub cancelled: u64,
+    /// Photos that had not ended at their deadline.
+    pub late: u64,
+    /// Why no worker takes the waiting photos.
+    pub waiting_for: Option<String>,
+    /// Cost of the machine time so far, in US dollars.
+    pub usd: f64,
+    pub priority: u32,
+    pub labels: BTreeMap<String, String>,
+    pub opened_at: Option<String>,
+    pub deadline_at: Option<String>,
+    pub expected_done_at: Option<String>,
+    pub ended_at: Option<String>,
+}
+
+/// A job as the command line shows it.
+#[derive(Clone, Debug, Serialize)]
+pub struct JobView {
+    pub job: u64,
+    #[serde(flatten)]
+    pub summary: JobSummary,
+    pub actor: String,
     pub state: &'static str,
     /// The job's state in a word for people. A job in the state `closed` is `running` if workers hold some of its
     /// photos, else `waiting`.
     pub status: &'static str,
     pub tasks: u64,
-    pub waiting: u64,
     pub given: u64,
-    pub succeeded: u64,
-    pub failed: u64,
-    pub cancelled: u64,
-    pub waiting_for: Option<String>,
     pub suspects: u64,
-    /// Photos that had not ended when their deadline passed.
-    pub late: u64,
     /// Failed photos that were dropped because their deadline had passed.
     pub dropped: u64,
     /// Number of unfinished photos of the job's environment that run before this job's photos. `None` if the job has
     /// ended, or is shown in a list of jobs.
     pub ahead: Option<u64>,
-    /// When the job is expected to end, in RFC 3339.
-    pub expected_done_at: Option<String>,
     /// Whether the job will miss its deadline if it ends at `expected_done_at`.
     pub too_late: bool,
-    /// Cost in USD of the machine time that the job used on machines bought by the cluster.
-    pub usd: f64,
-    pub priority: u32,
-    pub opened_at: Option<String>,
-    pub ended_at: Option<String>,
-    pub deadline_at: Option<String>,
     /// How much it is worth to finish a thousand photos one minute sooner, in USD; `None` if the job sets no value.
     pub minute_usd: Option<f64>,
     pub photo_timeout_ms: Option<u64>,
     pub max_attempts: Option<u32>,
     pub resources: Option<ResourcesView>,
-    pub labels: BTreeMap<String, String>,
     /// Ids of the jobs that retry this job's failed photos. Only `rebound job show` fills this in.
     pub retries: Option<Vec<u64>>,
     pub trace_id: Option<String>,
@@ -89,40 +97,42 @@ impl From<v1::Job> for JobView {
         let spec = job.spec.unwrap_or_default();
         Self {
             job: job.id,
-            name: spec.name,
-            environment: job.environment,
+            summary: JobSummary {
+                name: spec.name,
+                environment: job.environment,
+                recogniser: spec.recogniser,
+                parameters: serde_json::from_str(&spec.parameters).ok(),
+                waiting: job.waiting,
+                succeeded: job.succeeded,
+                failed: job.failed,
+                cancelled: job.cancelled,
+                late: job.late,
+                waiting_for: text_opt(job.waiting_for),
+                usd: MicroUsd(job.cost_micro_usd).dollars(),
+                priority: spec.priority,
+                labels: spec
+                    .labels
+                    .into_iter()
+                    .map(|label| (label.key, label.value))
+                    .collect(),
+                opened_at: time_opt(job.opened_us),
+                deadline_at: time_opt(job.deadline_us),
+                expected_done_at: job.outlook.and_then(|outlook| time_opt(outlook.expected_done_us)),
+                ended_at: time_opt(job.ended_us),
+            },
             actor: job.actor,
-            recogniser: spec.recogniser,
-            parameters: serde_json::from_str(&spec.parameters).ok(),
             state,
             status,
             tasks: job.tasks,
-            waiting: job.waiting,
             given: job.given,
-            succeeded: job.succeeded,
-            failed: job.failed,
-            cancelled: job.cancelled,
-            waiting_for: text_opt(job.waiting_for),
             suspects: job.suspects,
-            late: job.late,
             dropped: job.dropped,
             ahead: job.outlook.map(|outlook| outlook.ahead),
-            expected_done_at: job.outlook.and_then(|outlook| time_opt(outlook.expected_done_us)),
             too_late: job.outlook.is_some_and(|outlook| outlook.too_late),
-            usd: MicroUsd(job.cost_micro_usd).dollars(),
-            priority: spec.priority,
-            opened_at: time_opt(job.opened_us),
-            ended_at: time_opt(job.ended_us),
-            deadline_at: time_opt(job.deadline_us),
             minute_usd: spec.minute_micro_usd.map(|micros| MicroUsd(micros).dollars()),
             photo_timeout_ms: (spec.photo_timeout_us != 0).then_some(spec.photo_timeout_us / 1_000),
             max_attempts: (spec.max_attempts != 0).then_some(spec.max_attempts),
             resources: spec.resources.map(Into::into),
-            labels: spec
-                .labels
-                .into_iter()
-                .map(|label| (label.key, label.value))
-                .collect(),
             retries: None,
             trace_id: hex_opt(&job.trace_id),
             changed: job.changed,
@@ -133,7 +143,7 @@ impl From<v1::Job> for JobView {
 impl JobView {
     /// Number of photos that succeeded or failed, without cancelled ones.
     pub fn done(&self) -> u64 {
-        self.succeeded + self.failed
+        self.summary.succeeded + self.summary.failed
     }
 }
 

@@ -70,7 +70,7 @@ pub fn reason_lines(one: &ReasonView) -> Vec<String> {
 
 /// Text that follows a count of photos, such as `, 3 cancelled`; empty if none was cancelled.
 pub fn and_cancelled(job: &JobView) -> String {
-    match job.cancelled {
+    match job.summary.cancelled {
         0 => String::new(),
         cancelled => format!(", {cancelled} cancelled"),
     }
@@ -104,18 +104,18 @@ pub fn of_job(view: &JobView, scale: Option<&ScaleStatusReply>) -> Vec<String> {
         view.done(),
         counted(view.tasks, "photo"),
         view.given,
-        view.waiting,
+        view.summary.waiting,
         and_cancelled(view)
     )];
-    if let Some(why) = &view.waiting_for {
+    if let Some(why) = &view.summary.waiting_for {
         all.push(format!("None of its photos are with a worker: {}.", clean(why)));
     }
     if let Some(ahead) = view.ahead.filter(|ahead| *ahead > 0) {
         let ahead = counted(ahead, "photo");
         all.push(format!("Ahead of it in the queue: {ahead} of its environment."));
     }
-    if let Some(at) = view.expected_done_at.as_deref().map(to_the_second) {
-        let late = match (&view.deadline_at, view.too_late) {
+    if let Some(at) = view.summary.expected_done_at.as_deref().map(to_the_second) {
+        let late = match (&view.summary.deadline_at, view.too_late) {
             (Some(deadline), true) => format!(", after its deadline {}", to_the_second(deadline)),
             (Some(deadline), false) => format!("; its deadline is {}", to_the_second(deadline)),
             (None, _) => String::new(),
@@ -124,16 +124,19 @@ pub fn of_job(view: &JobView, scale: Option<&ScaleStatusReply>) -> Vec<String> {
             "At the present speed of the workers, it will be done at {at}{late}."
         ));
     }
-    if view.late > 0 {
+    if view.summary.late > 0 {
         all.push(format!(
             "Not ended when their deadline passed: {}.",
-            counted(view.late, "photo")
+            counted(view.summary.late, "photo")
         ));
     }
-    if view.usd > 0.0 {
-        all.push(format!("Its photos took machine time of ${:.4}.", view.usd));
+    if view.summary.usd > 0.0 {
+        all.push(format!(
+            "Its photos took machine time of ${:.4}.",
+            view.summary.usd
+        ));
     }
-    if view.waiting + view.given > 0 {
+    if view.summary.waiting + view.given > 0 {
         all.extend(scale.map(of_fleet).unwrap_or_default());
     }
     all

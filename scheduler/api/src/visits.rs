@@ -1,49 +1,88 @@
 //! Visits to stores.
 
 use rebound_proto::v1;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::text::time_opt;
+use crate::text::{text_opt, time_opt};
 
-/// A visit to a store.
+/// How far a visit is. `open`: more photos may come. `working`: it is closed, and photos are being read. `complete`: it
+/// is closed, and all are read. `partial`: nobody closed it in time, so photos may be lacking.
+#[derive(Clone, Debug, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum VisitState {
+    Open,
+    Working,
+    Complete,
+    Partial,
+}
+
+impl From<VisitState> for v1::VisitState {
+    fn from(state: VisitState) -> v1::VisitState {
+        match state {
+            VisitState::Open => v1::VisitState::Open,
+            VisitState::Working => v1::VisitState::Working,
+            VisitState::Complete => v1::VisitState::Complete,
+            VisitState::Partial => v1::VisitState::Partial,
+        }
+    }
+}
+
+/// A visit as lists show it.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct VisitSummary {
+    pub id: String,
+    /// The id, unless the visit came from the command line or a queue.
+    pub name: String,
+    /// The store's number; null: not known.
+    pub store: Option<String>,
+    /// Who visited the store; null: not known.
+    pub rep: Option<String>,
+    /// Her id; null if she is not among the people.
+    pub rep_id: Option<String>,
+    /// The date in the store.
+    #[schema(value_type = String, format = Date)]
+    pub date: Option<String>,
+    pub state: VisitState,
+    /// The perfect-store score of the newest stored report, 0 to 1.
+    pub score: Option<f64>,
+    /// When an open visit closes as partial, unless a photo comes first.
+    #[schema(format = DateTime)]
+    pub closes_at: Option<String>,
+    /// How many of its jobs have not ended. Each upload is one job.
+    pub live_jobs: u64,
+    /// Until when some of its photos wait because their environment sleeps; absent if none does.
+    #[schema(format = DateTime)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held_until: Option<String>,
+    /// The newest stored revision of its report; null: there are only preliminary ones so far.
+    pub report: Option<u64>,
+    /// The store's name in the catalogue.
+    pub store_name: Option<String>,
+    /// Null if the visit has no stored report, or one of an earlier build. Lists also count newer answers.
+    pub findings: Option<VisitFindings>,
+    /// In a list with `same_photos=true`: up to 10 other visits that have one of its photos. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub same_photos: Vec<String>,
+    /// The pushed version that reads its photos, as `NAME@PREFIX`. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+}
+
+impl VisitState {
+    /// Its name in JSON.
+    pub fn name(self) -> &'static str {
+        ["open", "working", "complete", "partial"][self as usize]
+    }
+}
+
+/// A visit as the command line shows it.
 #[derive(Clone, Debug, Serialize)]
 pub struct VisitView {
     /// What commands accept for this visit: its id, or `NAME@STORE` if the id is also the name of other visits.
     pub visit: String,
-    /// Unique in the environment. Reports, webhooks and copies in S3 have it.
-    pub id: String,
-    /// What its creator called it.
-    pub name: String,
-    /// The store's number; `None`: not known.
-    pub store: Option<String>,
-    /// Who visited the store; `None`: not known.
-    pub rep: Option<String>,
-    /// The date in the store; `None` from older servers.
-    pub date: Option<String>,
-    /// `open`, `working`, `complete` or `partial`.
-    pub state: &'static str,
-    /// The perfect-store score of the newest stored report, 0 to 1.
-    pub score: Option<f64>,
-    /// When an open visit closes as partial, unless a photo comes first, in RFC 3339.
-    pub closes_at: Option<String>,
-    /// How many of its jobs have not ended.
-    pub live_jobs: u64,
-    /// Until when some of its photos wait because their environment sleeps, in RFC 3339.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub held_until: Option<String>,
-    /// The newest revision of the visit's report; `None` if the visit has only preliminary reports so far.
-    pub report: Option<u64>,
-    /// The store's name in the catalogue.
-    pub store_name: Option<String>,
-    /// `None` if the visit has no stored report, or one of an earlier build.
-    pub findings: Option<VisitFindings>,
-    /// Other visits that have one of its photos, if that was asked for.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub same_photos: Vec<String>,
-    /// The pushed version that reads its photos, as `NAME@PREFIX`.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub version: String,
+    #[serde(flatten)]
+    pub summary: VisitSummary,
 }
 
 /// What a visit's report says, in short.
@@ -64,6 +103,8 @@ pub struct VisitFindings {
     pub on_word: u32,
     /// True if the photos show only a part of a shelf that an earlier visit saw.
     pub part_of_shelf: bool,
+    /// Actions and gaps that have no answer.
+    pub undone: u32,
 }
 
 impl From<v1::VisitFindings> for VisitFindings {
@@ -77,6 +118,7 @@ impl From<v1::VisitFindings> for VisitFindings {
             score_at_least: all.score_at_least,
             on_word: all.on_word,
             part_of_shelf: all.part_of_shelf,
+            undone: all.undone,
         }
     }
 }
@@ -113,28 +155,36 @@ impl From<v1::CatalogueStore> for Store {
 
 impl From<v1::Visit> for VisitView {
     fn from(visit: v1::Visit) -> VisitView {
-        let known = |text: String| Some(text).filter(|text| !text.is_empty());
+        VisitView {
+            visit: visit.visit.clone(),
+            summary: visit.into(),
+        }
+    }
+}
+
+impl From<v1::Visit> for VisitSummary {
+    fn from(visit: v1::Visit) -> VisitSummary {
         // Older servers send only `visit`, `live_jobs` and `report`.
         let state = match visit.state() {
-            v1::VisitState::Open => "open",
-            v1::VisitState::Working => "working",
-            v1::VisitState::Unspecified if visit.live_jobs > 0 => "working",
-            v1::VisitState::Complete | v1::VisitState::Unspecified => "complete",
-            v1::VisitState::Partial => "partial",
+            v1::VisitState::Open => VisitState::Open,
+            v1::VisitState::Working => VisitState::Working,
+            v1::VisitState::Unspecified if visit.live_jobs > 0 => VisitState::Working,
+            v1::VisitState::Complete | v1::VisitState::Unspecified => VisitState::Complete,
+            v1::VisitState::Partial => VisitState::Partial,
         };
-        VisitView {
-            id: known(visit.id).unwrap_or_else(|| visit.visit.clone()),
-            name: known(visit.name).unwrap_or_else(|| visit.visit.clone()),
-            visit: visit.visit,
-            store: known(visit.store),
-            rep: known(visit.rep),
-            date: known(visit.date),
+        VisitSummary {
+            id: text_opt(visit.id).unwrap_or_else(|| visit.visit.clone()),
+            name: text_opt(visit.name).unwrap_or_else(|| visit.visit.clone()),
+            rep_id: text_opt(visit.rep_id),
+            store: text_opt(visit.store),
+            rep: text_opt(visit.rep),
+            date: text_opt(visit.date),
             state,
             score: visit.score,
-            store_name: known(visit.store_name),
+            store_name: text_opt(visit.store_name),
             findings: visit.findings.map(Into::into),
             same_photos: visit.same_photos,
-            version: visit.version,
+            version: text_opt(visit.version),
             closes_at: time_opt(visit.closes_at_us),
             live_jobs: visit.live_jobs,
             held_until: time_opt(visit.held_until_us),

@@ -261,6 +261,11 @@ pub enum Command {
     Health(crate::state::Doubts),
     /// Pushes, chooses or deletes a version of a recogniser.
     Recogniser(Box<crate::state::recognisers::RecogniserCommand>),
+    /// Adds, renames or forgets a person, or changes her account at a provider.
+    Person {
+        user: Subject,
+        change: Box<crate::state::access::PersonChange>,
+    },
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -357,6 +362,7 @@ impl Command {
             }
             Command::SecretUsed { hash } => hash.len(),
             Command::SignOut { user, .. } => user.bytes(),
+            Command::Person { user, change } => user.bytes() + change.bytes(),
             Command::Health(doubts) => doubts.0.values().map(|doubt| doubt.words.len() + 128).sum(),
             Command::Delegated { command } => command.bytes(),
             Command::Environment(change) => change
@@ -384,7 +390,6 @@ impl Command {
                 purpose: Purpose::Link(_),
                 ..
             }
-            | Command::Delegated { .. }
             | Command::SetSigningKey { .. }
             | Command::SignIn { .. } => version::WEB,
             Command::UserSet { .. }
@@ -396,6 +401,8 @@ impl Command {
             Command::MemberMove { .. } => version::MOVE,
             Command::Past(_) => version::PAST_VISITS,
             Command::SignOut { .. } => version::SIGN_OUT,
+            Command::Delegated { command } => command.since().max(version::WEB),
+            Command::Person { .. } => version::PEOPLE,
             Command::Health(_) => version::HEALTH,
             Command::Recogniser(_) => version::PUSH,
             Command::Roll(command) if command.revokes() => version::HEALTH,

@@ -443,6 +443,7 @@ impl State {
             Command::SetSigningKey { key } => self.set_signing_key(context, *key),
             Command::SignIn { hash } => self.sign_in(context, hash),
             Command::SignOut { user, session } => self.sign_out(context, user, *session),
+            Command::Person { user, change } => self.change_person(context, user, change),
             Command::SecretUsed { hash } => self.secret_used(context, hash),
             Command::AuditCalls(calls) => self.audit_calls(context, calls),
             Command::AuditFor { days } => self.audit_for(*days),

@@ -191,6 +191,7 @@ pub fn access(command: &Command) -> Result<(), CommandError> {
         } => secret(purpose, *lasts, *uses),
         Command::Enrol { subject: one, .. } => one.as_ref().map_or(Ok(()), subject),
         Command::SecretUsed { .. } => Ok(()),
+        Command::Person { user, change } => change.check(user),
         Command::Delegated { command } => access(command),
         Command::AuditCalls(calls) if calls.len() > AUDITED_CALLS_MAX => {
             Err(too_many("calls", AUDITED_CALLS_MAX, "refused calls in one entry"))

@@ -94,6 +94,10 @@ pub const PUSH: u16 = 16;
 pub const REAL_WORK: u16 = 16;
 /// From this version on, a correction can name another category, and a catalogue can list promotional material.
 pub const WHOLE_SHELF: u16 = 16;
+/// From this version on, a user can be renamed and forgotten, and have an account at a provider
+/// ([`crate::state::access::Person`]).
+pub const PEOPLE: u16 = 16;
+
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
 pub const NEXT: u16 = 17;

@@ -180,6 +180,7 @@ commands! {
     SetSigningKey { key: SigningKey };
     SignIn { hash: [u8; 32] };
     SignOut { user: Subject, session: Time };
+    Person { user: Subject, change: Box<crate::state::access::PersonChange> };
     Enrol { hash: Option<[u8; 32]>, subject: Option<Subject>, until: Option<Time> }
         -> Enrolled: Reply::Enrolled { serial, subject, role } => Enrolled { serial, subject, role };
     AuditFor { days: u32 };

@@ -13,7 +13,7 @@ use rebound_core::write::{AuditFor, SecretAdd, UserRevoke};
 use rebound_proto::v1;
 use rebound_tls::{Authority, EC2, Role, SERVER_SECRET_LASTS_MAX, Who, fingerprint};
 
-use crate::authz::{ADMIN, OPERATE, Rule, SIGNED_IN, VISIT};
+use crate::authz::{ADMIN, OPERATE, READ_VISIT, Rule, SIGNED_IN, VISIT};
 use crate::backend::users::{core_role, hash};
 use crate::backend::{FIRST_ADMIN, Host, wall_us};
 use crate::calls;
@@ -22,12 +22,16 @@ use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
 
 mod certificates;
+mod company;
 mod holders;
 mod links;
+mod names;
 mod people;
 
+use company::{begin_sign_in, finish_sign_in, get_provider, set_provider};
 use holders::{holders, revoke_token, revoke_worker};
 use links::{create_link, lasts, share_report, sign_in, sign_out};
+use names::{forget_user, rename_user, unmatched};
 use people::user_set;
 
 /// How long a login code, a joining token or an added server's invitation is valid by default, in µs.
@@ -49,6 +53,13 @@ calls! {
     "Access/Holders", OPERATE => holders(v1::HoldersRequest) -> v1::HoldersReply;
     "Access/SetUser", OPERATE => set_user(v1::SetUserRequest) -> v1::SetUserReply;
     "Access/RevokeUser", OPERATE => revoke_user(v1::RevokeUserRequest) -> v1::RevokeUserReply;
+    "Access/RenameUser", OPERATE => rename_user(v1::RenameUserRequest) -> v1::Holder;
+    "Access/ForgetUser", OPERATE => forget_user(v1::ForgetUserRequest) -> v1::Holder;
+    "Access/Unmatched", OPERATE => unmatched(v1::Names) -> v1::Names;
+    "Access/GetProvider", READ_VISIT => get_provider(v1::GetProviderRequest) -> v1::ProviderReply;
+    "Access/SetProvider", OPERATE => set_provider(v1::SetProviderRequest) -> v1::ProviderReply;
+    "Access/BeginSignIn", Rule::Anyone => begin_sign_in(v1::BeginSignInRequest) -> v1::BeginSignInReply;
+    "Access/FinishSignIn", Rule::Anyone => finish_sign_in(v1::FinishSignInRequest) -> v1::SignInReply;
     "Access/RevokeWorker", ADMIN => revoke_worker(v1::RevokeWorkerRequest) -> v1::RevokeWorkerReply;
     "Access/RevokeToken", OPERATE => revoke_token(v1::RevokeTokenRequest) -> v1::RevokeTokenReply;
     "Access/AddToken", ADMIN => add_token(v1::AddTokenRequest) -> v1::AddTokenReply;
@@ -96,8 +107,25 @@ async fn who_am_i(
         Principal::Guest { visit, .. } => visit.clone(),
         _ => String::new(),
     };
+    let people = service.people(call.home());
+    let holder = people.holders().get(call.actor()).filter(|_| visit.is_empty());
+    let account = holder.and_then(|holder| holder.person.account.as_deref());
+    let ends = match call.login() {
+        Login::Session { bounds, .. } => bounds
+            .until
+            .into_iter()
+            .chain(account.and_then(|account| account.until))
+            .min(),
+        _ => None,
+    };
     Ok(v1::WhoAmIReply {
-        name: call.actor().to_owned(),
+        name: holder
+            .map_or(call.actor(), |holder| holder.name(call.actor()))
+            .to_owned(),
+        id: holder.map(|holder| holder.id()).unwrap_or_default(),
+        handle: call.actor().to_owned(),
+        connected: account.is_some(),
+        ends_us: ends.map_or(0, |ends| ends.0),
         role: role.to_owned(),
         environment: call.environment().to_owned(),
         login: login.to_owned(),
@@ -120,7 +148,11 @@ async fn set_user(
     request: v1::SetUserRequest,
 ) -> Result<v1::SetUserReply, ApiError> {
     let role = people::parse_role(&request.role)?;
-    people::check_new_secret(call, &request, role)
+    let people = service
+        .current_people(call, request.timeout_us, &request.environment)
+        .await?;
+    let handle = service.handle_to_set(&people, &request.name, role, false);
+    people::check_new_secret(call, &request, &handle, role)
         .inspect_err(|error| service.audit(call, "Access/SetUser", &error.message))?;
     let v1::SetUserRequest {
         timeout_us,
@@ -139,14 +171,14 @@ async fn set_user(
         if token { TOKEN_LASTS } else { SECRET_LASTS },
         SECRET_LASTS_MAX,
     )?;
-    let user = Subject::user(&environment, &name);
+    let user = Subject::user(&environment, &handle);
     service
         .check_manages(call, "Access/SetUser", timeout_us, &user, Some(role))
         .await?;
     let before = service.managed(call, timeout_us).await?.holders;
-    let reply = holders::effects_of_setting(&before, &environment, &name, role);
+    let reply = holders::effects_of_setting(&before, &environment, &handle, role);
     service
-        .write_access(call, timeout_us, user_set(&environment, &name, role))
+        .set_role(call, timeout_us, &environment, &handle, &name, role)
         .await?;
     let purpose = if token {
         Purpose::Bearer(user)
@@ -171,6 +203,11 @@ async fn revoke_user(
         environment,
         name,
     } = request;
+    let name = service
+        .current_people(call, timeout_us, &environment)
+        .await?
+        .handle(&name)
+        .to_owned();
     let user = Subject::user(&environment, &name);
     service
         .check_manages(call, "Access/RevokeUser", timeout_us, &user, None)
@@ -259,7 +296,7 @@ async fn add_secret(
         authority.clear();
     }
     let mut secret = hex::encode(rand::random::<[u8; SECRET_BYTES]>());
-    secret.extend(links::inviter_suffix(call, &purpose));
+    secret.extend(links::inviter_suffix(service, call, &purpose));
     let hash = hash(&secret);
     // The log counts in the cluster's time. A played year passes sooner than a real one.
     let rate = service.users.clock_rate();

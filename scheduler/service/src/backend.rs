@@ -23,6 +23,7 @@ mod files;
 pub mod incidents;
 mod kept;
 mod node;
+mod people;
 mod rolling;
 mod samples;
 pub(crate) mod tickets;
@@ -37,6 +38,8 @@ pub use files::{
 };
 pub use kept::{AuditPage, KeptRecords, Load, LoadError, PhotoList, ResultsPage, Revision, TaskRecords};
 pub use node::{Backup, Consistency, Loader, Node, NodeError, NodeStatus, Origin, ReportWork};
+pub use people::People;
+pub use rebound_oidc as oidc;
 pub use rolling::Rolling;
 pub use samples::{MapBackend, SampleLog};
 pub use users::{PlayedClock, Users, role_of};
@@ -55,6 +58,8 @@ pub struct Backend {
     pub files: Arc<dyn FileStore>,
     pub account: Arc<dyn Account>,
     pub receivers: Arc<dyn Receivers>,
+    /// The way to providers of OpenID Connect.
+    pub providers: Arc<dyn oidc::Transport>,
     pub users: Users,
 }
 

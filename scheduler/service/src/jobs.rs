@@ -4,11 +4,11 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 use rebound_core::codec::client;
 use rebound_core::command::Open;
-use rebound_core::query::{GetJob, GetResults, GetTask, IsConfined, ListAllJobs, ListJobs};
+use rebound_core::query::{GetJob, GetResults, GetTask, IsConfined, JobView, ListAllJobs, ListJobs};
 use rebound_core::records::Photos;
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::PLACE_FIELD;
-use rebound_core::state::visits::{DATE_LABEL, TODAY_LABEL, VISIT_LABEL, label, parse_date};
+use rebound_core::state::visits::{DATE_LABEL, REP_LABEL, TODAY_LABEL, VISIT_LABEL, label, parse_date};
 use rebound_core::types::{JobId, TraceId};
 use rebound_core::write::{Append, Cancel, Close, Opened};
 use rebound_proto::v1;
@@ -60,6 +60,9 @@ pub async fn open_job(
         .any(|uri| uri.starts_with(rebound_proto::UploadUri::PREFIX))
     {
         open.spec.region = service.host.store_region().to_owned();
+    }
+    for (_, rep) in open.labels.iter_mut().filter(|(key, _)| key == REP_LABEL) {
+        *rep = service.people(call.environment()).handle(rep).to_owned();
     }
     let local = check_local(service, call, timeout_us, &open.photos).await;
     local.inspect_err(|error| audit_place(service, call, "Jobs/Open", error))?;
@@ -217,8 +220,23 @@ async fn job_reply(
     seen: u64,
 ) -> Result<v1::JobReply, ApiError> {
     let view = service.view(call, timeout_us, GetJob { job, seen }).await?;
-    let job = Some(client::job(&call.job(view)));
+    let job = Some(shown(service, call, view));
     Ok(v1::JobReply { job })
+}
+
+/// A job as the caller may see it, with the present names of its people.
+fn shown(service: &Service, call: &CallContext, view: JobView) -> v1::Job {
+    let mut job = client::job(&call.job(view));
+    let people = service.people(&job.environment);
+    let reps = job
+        .spec
+        .iter_mut()
+        .flat_map(|spec| &mut spec.labels)
+        .filter(|label| label.key == REP_LABEL);
+    reps.map(|label| &mut label.value)
+        .chain([&mut job.actor])
+        .for_each(|handle| people.show(handle));
+    job
 }
 
 async fn list(
@@ -226,18 +244,21 @@ async fn list(
     call: &CallContext,
     request: v1::ListRequest,
 ) -> Result<v1::ListReply, ApiError> {
-    let query = ListJobs {
+    let mut query = ListJobs {
         before: JobId(request.before),
         limit: request.limit,
         filter: client::job_filter(&request),
     };
+    for (_, rep) in query.filter.labels.iter_mut().filter(|(key, _)| key == REP_LABEL) {
+        *rep = service.people(call.environment()).sought(rep).to_owned();
+    }
     let page = if request.all_environments {
         allow(ADMIN, call).inspect_err(|error| service.audit(call, "Jobs/List", &error.message))?;
         service.view(call, request.timeout_us, ListAllJobs(query)).await?
     } else {
         service.view(call, request.timeout_us, query).await?
     };
-    let jobs = page.jobs.into_iter().map(|job| client::job(&call.job(job)));
+    let jobs = page.jobs.into_iter().map(|job| shown(service, call, job));
     Ok(v1::ListReply {
         jobs: jobs.collect(),
         next: page.next.map_or(0, |job| job.0),

@@ -21,6 +21,7 @@ pub mod peers;
 pub mod webhooks;
 pub mod worker_logs;
 
+mod accounts;
 mod call;
 mod context;
 mod error;
@@ -30,6 +31,7 @@ mod inventory;
 mod map;
 mod own_visits;
 mod principal;
+mod providers;
 pub mod recognisers;
 mod routes;
 mod service;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join4;
+use futures_util::future::join5;
 use rebound_core::command::AuditedCall;
 use rebound_core::query::{Freshness, Query};
 use rebound_core::reply::RequestError;
@@ -12,10 +12,12 @@ use rebound_ec2::identity::Certificates;
 use rebound_proto::v1;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
+use crate::accounts::Accounts;
 use crate::audit_queue::AuditQueue;
 use crate::authz::{Rule, allow};
 use crate::backend::{
-    Backend, Consistency, FileStore, Host, Load, MapBackend, Node, NodeError, Receivers, Rolling, Users,
+    Backend, Consistency, FileStore, Host, Load, MapBackend, Node, NodeError, People, Receivers, Rolling,
+    Users,
 };
 use crate::context::{CallContext, Principal};
 use crate::daily::Daily;
@@ -24,6 +26,7 @@ use crate::error::ApiError;
 use crate::identity::Identities;
 use crate::inventory::Inventories;
 use crate::map::LiveMap;
+use crate::providers::Providers;
 use crate::webhooks::Webhooks;
 use crate::worker_logs::WorkerLogs;
 
@@ -37,7 +40,8 @@ pub struct Service {
     pub host: Arc<dyn Host>,
     pub(crate) rolling: Option<Arc<dyn Rolling>>,
     pub files: Arc<dyn FileStore>,
-    pub(crate) users: Users,
+    pub users: Users,
+    pub(crate) accounts: Accounts,
     pub receivers: Arc<dyn Receivers>,
     pub documents: DocumentStore,
     pub webhooks: Webhooks,
@@ -69,6 +73,11 @@ impl Service {
             host: backend.host.clone(),
         };
         Service {
+            accounts: Accounts {
+                providers: Providers::new(documents.clone(), backend.providers),
+                node: backend.node.clone(),
+                users: backend.users.clone(),
+            },
             map: Arc::new(LiveMap::new(backend.node.clone())),
             inventories: Inventories::new(documents.clone(), backend.files.clone(), backend.account),
             worker_logs: Arc::new(WorkerLogs::new(documents.clone(), backend.files.clone())),
@@ -87,11 +96,12 @@ impl Service {
         }
     }
 
-    /// Makes the daily reports, keeps a copy of the inventory each day, stores workers' logs, and warns of damaged
-    /// documents. This server must lead. `clock_rate` is the speed of the cluster's clock.
+    /// Checks accounts at providers, makes the daily reports, keeps a copy of the inventory each day, stores workers' logs,
+    /// and warns of damaged documents. This server must lead. `clock_rate` is the speed of the cluster's clock.
     pub async fn lead(&self, clock_rate: u64) {
         let (daily, copies, documents) = (&self.daily, &self.inventories, &self.documents);
-        join4(
+        join5(
+            self.accounts.lead(),
             self.worker_logs.lead(),
             daily.lead(),
             copies.lead(clock_rate),
@@ -107,6 +117,11 @@ impl Service {
         leader: watch::Receiver<Option<ReplicaId>>,
     ) -> impl Future<Output = ()> + use<B> {
         self.map.clone().run(self.host.id(), backend, leader)
+    }
+
+    /// An environment's people, as far as this server has applied the log.
+    pub fn people(&self, environment: &str) -> Arc<People> {
+        self.users.people(environment)
     }
 
     /// What waits to be written to the audit log.

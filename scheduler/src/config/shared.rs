@@ -76,6 +76,8 @@ impl Config {
             ("market.pools", json!(BTreeSet::from_iter(&market.pools))),
             ("market.nat", json!(market.nat)),
             ("web.public_url", json!(self.web.public_url())),
+            ("web.providers", json!(BTreeSet::from_iter(&self.web.providers))),
+            ("web.origins", json!(BTreeSet::from_iter(&self.web.origins))),
             ("boot.bucket", json!(self.boot.as_ref().map(|boot| &boot.bucket))),
             ("queue", json!(queues)),
             ("roll", json!(self.roll)),

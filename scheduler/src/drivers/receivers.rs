@@ -22,7 +22,7 @@ const ANSWER_BYTES: usize = 200;
 
 /// Where this server may send reports, and how.
 pub struct ReportReceivers {
-    client: Client,
+    pub client: Client,
     /// Allowed URL prefixes: a webhook's URL must begin with one of them.
     allowed: Vec<Url>,
     /// Bucket and prefix for copies of all reports.

@@ -222,6 +222,8 @@ pub const GROUPS: &[Group] = groups! {
         Counter rebound_insight_visits_total;
         /// Failures to write facts or to copy them to the bucket; the log says why
         Counter rebound_insight_failures_total;
+        /// Rounds in which a company's provider has not confirmed some people; the log says why
+        Counter rebound_provider_failures_total;
         /// Galleries that workers have built
         Counter rebound_galleries_built_total;
         /// Pictures that workers could not use, counted for each gallery. The log and `rebound catalogue pictures list

@@ -1,6 +1,6 @@
 //! The files of one day. Start with [`Day`].
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use crate::InsightError;
 use crate::file::{Builder, File, Reader};
@@ -73,12 +73,30 @@ impl<'a> Day<'a> {
 
     /// Writes the day into as few files as possible, without the rows that were replaced.
     pub fn merge(&self) -> Result<Vec<File>, InsightError> {
+        self.write(&BTreeMap::new())
+    }
+
+    /// Like [`Day::merge`], with other names for some reps. `None` if the day has none of them.
+    pub fn renamed(&self, names: &BTreeMap<String, String>) -> Result<Option<Vec<File>>, InsightError> {
+        for file in &self.files {
+            if file
+                .column(Table::Visits, "rep")?
+                .into_iter()
+                .any(|rep| names.contains_key(file.word(rep)))
+            {
+                return self.write(names).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    fn write(&self, names: &BTreeMap<String, String>) -> Result<Vec<File>, InsightError> {
         let (mut merged, mut builder) = (Vec::new(), Builder::default());
         for (file, visits) in self.by_file() {
             let mut rest = &visits[..];
             while !rest.is_empty() {
                 let (now, later) = rest.split_at(rest.len().min(FILE_VISITS_MAX - builder.visits()));
-                builder.copy(file, now)?;
+                builder.copy(file, now, names)?;
                 rest = later;
                 if builder.visits() == FILE_VISITS_MAX {
                     merged.push(std::mem::take(&mut builder).finish()?);

@@ -1,6 +1,7 @@
 //! Facts and answers for other programs: Parquet for databases, CSV for spreadsheets.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::civil::Date;
@@ -13,6 +14,7 @@ use parquet::schema::parser::parse_message_type;
 use rebound_text::{Keep, path_segment};
 
 use crate::file::Reader;
+use crate::review::{Sample, table as reviews};
 use crate::tables::{Kind, NOT_CHECKED, Table, meaning};
 use crate::{Answer, Day, Figure, InsightError};
 
@@ -24,7 +26,7 @@ pub fn tables() -> Vec<&'static str> {
     Table::ALL
         .into_iter()
         .map(Table::name)
-        .chain([crate::review::table::NAME])
+        .chain([reviews::NAME])
         .collect()
 }
 
@@ -32,6 +34,56 @@ pub fn tables() -> Vec<&'static str> {
 pub fn path(table: &str, environment: &str, day: Date) -> String {
     let environment = path_segment(environment, Keep::Plain);
     format!("{table}/environment={environment}/day={day}/data.parquet")
+}
+
+/// One day's facts and review, with people's names in the place of their handles. Tables are numbered as in [`tables`].
+pub struct Exported {
+    date: Date,
+    files: Vec<Vec<u8>>,
+    sample: Sample,
+}
+
+impl Exported {
+    pub fn new(
+        date: Date,
+        files: &[impl AsRef<[u8]>],
+        mut sample: Sample,
+        names: &BTreeMap<String, String>,
+    ) -> Result<Exported, InsightError> {
+        sample.rename(names);
+        let files = match Day::open(files)?.renamed(names)? {
+            Some(renamed) => renamed.into_iter().map(|file| file.bytes).collect(),
+            None => files.iter().map(|file| file.as_ref().to_vec()).collect(),
+        };
+        Ok(Exported { date, files, sample })
+    }
+
+    pub fn csv_head(table: usize) -> String {
+        Table::ALL
+            .get(table)
+            .map_or_else(reviews::csv_head, |table| csv_head(*table))
+    }
+
+    pub fn csv(&self, table: usize) -> Result<Vec<u8>, InsightError> {
+        match Table::ALL.get(table) {
+            Some(table) => csv_lines(self.date, &Day::open(&self.files)?, *table),
+            None => reviews::csv_lines(&self.sample),
+        }
+    }
+
+    /// Each table's [`path`] and content. The review's comes last.
+    pub fn parquet(&self, environment: &str) -> Result<Vec<(String, Vec<u8>)>, InsightError> {
+        let day = Day::open(&self.files)?;
+        let contents = Table::ALL
+            .into_iter()
+            .map(|table| parquet(&day, table))
+            .chain([reviews::parquet(&self.sample)]);
+        tables()
+            .into_iter()
+            .zip(contents)
+            .map(|(table, content)| Ok((path(table, environment, self.date), content?)))
+            .collect()
+    }
 }
 
 /// A column of an export: the table that stores it, its name and its kind.

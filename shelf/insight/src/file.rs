@@ -5,7 +5,7 @@
 //! a table, and `TABLE.COLUMN` is a column. Both are lists of whole numbers.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -86,17 +86,24 @@ impl Builder {
         }
     }
 
-    /// Adds these visits of another file.
-    pub(crate) fn copy(&mut self, from: &Reader<'_>, visits: &[usize]) -> Result<(), InsightError> {
+    /// Adds these visits of another file. A rep who is among the keys of `names` gets that name.
+    pub(crate) fn copy(
+        &mut self,
+        from: &Reader<'_>,
+        visits: &[usize],
+        names: &BTreeMap<String, String>,
+    ) -> Result<(), InsightError> {
         let mut codes = vec![None; from.words().len()];
         for table in Table::ALL {
             let counts = visits.iter().map(|visit| from.rows(table, *visit).len() as u64);
             self.counts[table as usize].extend(counts);
             for (at, (name, kind)) in table.columns().iter().enumerate() {
-                let column = from.column(table, name)?;
+                let (column, is_rep) = (from.column(table, name)?, *name == "rep");
                 for row in visits.iter().flat_map(|visit| from.rows(table, *visit)) {
                     let mut number = column[row];
-                    if *kind == Kind::Text {
+                    if is_rep && let Some(name) = names.get(from.word(number)) {
+                        number = self.code(name);
+                    } else if *kind == Kind::Text {
                         number = *codes[number as usize].get_or_insert_with(|| self.code(from.word(number)));
                     }
                     self.columns[table as usize][at].push(number);

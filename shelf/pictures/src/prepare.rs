@@ -78,12 +78,21 @@ pub fn crop(photo: &[u8], area: [i32; 4]) -> Result<Vec<u8>, Unusable> {
 }
 
 /// A JPEG of the upright photo for a screen. Neither side has more than `side` pixels.
+/// With `part`, it has only that: left, top, width and height in pixels.
 ///
 /// # Errors
 ///
 /// Those of [`decode`].
-pub fn preview(photo: &[u8], side: u32) -> Result<Vec<u8>, Unusable> {
-    let image = DynamicImage::from(decode(photo)?);
+pub fn preview(photo: &[u8], side: u32, part: Option<[u32; 4]>) -> Result<Vec<u8>, Unusable> {
+    let mut image = DynamicImage::from(decode(photo)?);
+    if let Some([left, top, width, height]) = part {
+        image = image.crop_imm(
+            left.min(image.width() - 1),
+            top.min(image.height() - 1),
+            width.max(1),
+            height.max(1),
+        );
+    }
     let side = side.min(image.width().max(image.height()));
     Ok(encode(&image.thumbnail(side, side).into_rgb8(), PREVIEW_QUALITY))
 }

@@ -15,7 +15,7 @@ use rebound_service::pauses::pauses;
 use rebound_service::webhooks::Message;
 use rebound_text::{Keep, path_segment};
 
-use crate::revisions::unpack;
+use crate::revisions::{unpack, with_name};
 
 pub mod lanes;
 
@@ -59,7 +59,7 @@ impl Deliveries {
 
     /// Sends a report, or the news of a deletion, to both receivers, each at its own pace, and then records the outcome
     /// in the log. After a failover the next leader starts over, so
-    /// a receiver may get a revision twice, always with the same content.
+    /// a receiver may get a revision twice. Only the rep's name may then differ.
     pub async fn deliver(&self, environment: String, name: String, revision: u64) {
         let sent = if let Some(about) = name.strip_prefix(DAILY) {
             self.scheduler.daily.send(about, revision).await
@@ -161,7 +161,9 @@ impl Deliveries {
             (
                 "report",
                 revision.to_string(),
-                documents.intact(environment, name, revision, unpack(&found.content)),
+                documents
+                    .intact(environment, name, revision, unpack(&found.content))
+                    .map(|json| with_name(json, &self.scheduler.people(environment))),
             )
         };
         let sent = match (json, webhook) {

@@ -31,7 +31,7 @@ pub async fn before(
     environment: &str,
     view: &VisitView,
 ) -> Result<(Arc<UsualPrices>, Vec<(u8, bool)>), NodeError> {
-    let begun = view.jobs.first().map_or(0, |job| job.job.opened.0);
+    let begun = view.begun_us();
     let (revision, reviewed) = tokio::try_join!(
         documents.newest(environment, PRICES),
         read::<Reviewed>(documents, environment, REVIEWED)

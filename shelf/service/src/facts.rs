@@ -13,7 +13,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::state::visits::{DELETED, parse_date};
 use rebound_core::types::{EntryId, Time};
 use rebound_insight::{DayFiles, Days, File, InsightError, Stored};
-use rebound_service::backend::{Digest, FileError, FileStore, Host, Name, NodeError, Receivers};
+use rebound_service::backend::{Digest, FileError, FileStore, Host, Name, NodeError, Receivers, Users};
 use rebound_service::documents::DocumentStore;
 use rebound_service::{ApiError, DEFAULT_ENVIRONMENT, ErrorCode, Service};
 use rebound_turns::{Locks, Turns};
@@ -26,6 +26,7 @@ use crate::revisions::Revisions;
 use crate::threads::Threads;
 
 mod crops;
+mod forgetting;
 mod keeper;
 mod samples;
 mod scans;
@@ -42,6 +43,7 @@ const VIEWS_MAX: usize = 4;
 /// The facts of all environments.
 pub struct Facts {
     host: Arc<dyn Host>,
+    users: Users,
     files: Arc<dyn FileStore>,
     receivers: Arc<dyn Receivers>,
     documents: DocumentStore,
@@ -79,6 +81,7 @@ impl Facts {
         let processors = scheduler.host.processors();
         Facts {
             host: scheduler.host.clone(),
+            users: scheduler.users.clone(),
             cutting: Turns::new(1),
             files: scheduler.files.clone(),
             receivers: scheduler.receivers.clone(),

@@ -281,7 +281,8 @@ impl Galleries {
             && !pointer.basis.is_current(version)
             && lost.is_none()
             && cut_covers.is_none()
-            && self.serves_meanwhile(key, claim, pointer).await?
+            && pointer.basis.catalogue == catalogue
+            && self.serves_meanwhile(key, claim).await?
         {
             self.release(key, claim, None);
             return Ok(Next::Ready(pointer.gallery.digest.clone()));

@@ -61,6 +61,13 @@ async fn view(
         json => serde_json::from_str(json).map_err(|why| ApiError::invalid("query", why.to_string()))?,
     };
     let today = facts.today().await?;
+    let people = service.people(environment);
+    if let Some(rep) = &mut query.rep {
+        *rep = people.sought(rep).to_owned();
+        if people.is_forgotten(rep) {
+            people.show(rep);
+        }
+    }
     if let Some(store) = &mut query.store {
         *store = service.catalogues.store_number(environment, store).await?;
     }
@@ -87,7 +94,11 @@ async fn view(
     }
     let json = facts.compute(move || {
         let _turn = turn;
-        Ok(serde_json::to_vec(&scan.finish(invented)))
+        let mut answer = scan.finish(invented);
+        let rows = answer.rows.iter_mut().chain(&mut answer.changes);
+        rows.filter_map(|row| row.key.get_mut("rep"))
+            .for_each(|rep| people.show(rep));
+        Ok(serde_json::to_vec(&answer))
     });
     let json = json
         .await?
@@ -121,18 +132,19 @@ async fn unvisited(
         let files = facts.fetch(environment, *date, &day.files).await?;
         visited.extend(facts.compute(move || Day::open(&files)?.stores()).await?);
     }
+    let people = service.people(environment);
     search(
         service,
         call,
         request.stores.unwrap_or_default(),
         move |catalogue, request| {
-            let mut stores = Vec::from_iter(stores_matching(catalogue, request));
+            let mut stores = Vec::from_iter(stores_matching(catalogue, request, &people));
             let of = stores.len() as u32;
             stores.retain(|one| !visited.contains(&one.store));
             v1::UnvisitedReply {
                 of,
                 unvisited: stores.len() as u32,
-                page: Some(store_page(stores.into_iter(), request)),
+                page: Some(store_page(stores.into_iter(), request, &people)),
             }
         },
     )
@@ -146,6 +158,12 @@ async fn days(
 ) -> Result<v1::InsightDaysReply, ApiError> {
     let (facts, environment) = (&service.facts, call.environment());
     facts.today().await?;
+    facts.forget_people(environment).await?;
+    let people = service.people(environment);
+    let names = people
+        .renamed()
+        .into_iter()
+        .filter(|(handle, _)| !people.is_forgotten(handle));
     // In this order, the days have every report that is not counted as waiting.
     let backlog = facts.backlog(environment).await?;
     let waiting = (backlog.reports.len() + backlog.deleted.values().flatten().count()) as u64;
@@ -163,6 +181,9 @@ async fn days(
     Ok(v1::InsightDaysReply {
         environment: environment.to_owned(),
         days: days.collect(),
+        names: names
+            .map(|(handle, name)| v1::PersonName { handle, name })
+            .collect(),
         waiting,
     })
 }

@@ -94,7 +94,7 @@ pub async fn before(
     );
     let mut all = unless_damaged(own)?.1;
     all.extend(unless_damaged(denials)?.1);
-    let begun = view.jobs.first().map_or(0, |job| job.job.opened.0);
+    let begun = view.begun_us();
     all.retain(|one| one.at_us < begun);
     all.sort_by_key(|one| one.at_us);
     Ok(all)
@@ -187,14 +187,44 @@ async fn replace(
     ids: &BTreeSet<String>,
     new: &[Correction],
 ) -> Result<(), NodeError> {
+    change(documents, by, name, |all| {
+        all.retain(|lesson| lesson.visit != visit || !ids.contains(&lesson.id));
+        all.extend_from_slice(new);
+    })
+    .await
+}
+
+/// Lets `edit` change each lesson in all lists, and removes those for which it returns true.
+pub async fn remove_where(
+    documents: &DocumentStore,
+    by: &Caller,
+    edit: impl Fn(&mut Correction) -> bool,
+) -> Result<(), NodeError> {
+    let lists = documents
+        .list(&by.environment, BY_AUTHOR)
+        .await?
+        .into_iter()
+        .map(|(name, ..)| name);
+    for name in Vec::from_iter(lists.chain([DENIALS.to_owned()])) {
+        change(documents, by, &name, |all| all.retain_mut(|lesson| !edit(lesson))).await?;
+    }
+    Ok(())
+}
+
+/// Changes a list, and keeps its limit. Writes nothing if `edit` changes nothing.
+async fn change(
+    documents: &DocumentStore,
+    by: &Caller,
+    name: &str,
+    edit: impl Fn(&mut Vec<Correction>),
+) -> Result<(), NodeError> {
     loop {
         let (after, before) = match open(documents, &by.environment, name).await {
             Err(NodeError::Unreadable(_)) => (documents.newest(&by.environment, name).await?, Vec::new()),
             opened => opened?,
         };
         let mut all = before.clone();
-        all.retain(|one| one.visit != visit || !ids.contains(&one.id));
-        all.extend_from_slice(new);
+        edit(&mut all);
         all.sort_by_key(|one| one.at_us);
         all.drain(..all.len().saturating_sub(IN_LIST_MAX));
         if all == before {

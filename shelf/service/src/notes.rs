@@ -26,19 +26,32 @@ pub async fn change<T>(
 where
     T: Serialize + DeserializeOwned + Default + Clone + PartialEq,
 {
-    let (after, before) = (
-        documents.newest(environment, name).await?,
-        read::<T>(documents, environment, name).await?,
-    );
+    let before = read::<T>(documents, environment, name).await?;
     let mut value = before.clone();
     change(&mut value);
     if value != before {
-        let content = serde_json::to_vec(&value).map_err(|_| RequestError::Unknown)?;
-        let finish = Finish {
-            lasts: REPORT_LASTS,
-            ..Finish::default()
-        };
-        documents.put(environment, name, after, content, finish).await?;
+        write(documents, environment, name, &value).await?;
     }
     Ok(())
+}
+
+/// The caller must be the only writer.
+pub async fn write(
+    documents: &DocumentStore,
+    environment: &str,
+    name: &str,
+    value: &impl Serialize,
+) -> Result<(), NodeError> {
+    let content = serde_json::to_vec(value).map_err(|_| RequestError::Unknown)?;
+    let (after, finish) = (
+        documents.newest(environment, name).await?,
+        Finish {
+            lasts: REPORT_LASTS,
+            ..Finish::default()
+        },
+    );
+    documents
+        .put(environment, name, after, content, finish)
+        .await
+        .map(drop)
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
-use rebound_service::backend::{NodeError, Revision};
+use rebound_service::backend::{NodeError, People, Revision};
 use rebound_service::documents::{DocumentStore, missing};
 use rebound_shelf::report::{Language, Report};
 
@@ -106,4 +106,30 @@ pub fn unpack(content: &[u8]) -> std::io::Result<Vec<u8>> {
     let json = zstd::decode_all(content)?;
     serde_json::from_slice::<serde::de::IgnoredAny>(&json)?;
     Ok(json)
+}
+
+/// A report's JSON with its rep's present name. All other bytes stay as an earlier build may have written them.
+pub fn with_name(mut json: Vec<u8>, people: &People) -> Vec<u8> {
+    // Within a text these quotes would be escaped, and no nested field of this name comes earlier.
+    const KEY: &[u8] = br#","rep":"#;
+    let Some(start) = json
+        .windows(KEY.len())
+        .position(|bytes| bytes == KEY)
+        .map(|at| at + KEY.len())
+    else {
+        return json;
+    };
+    let mut values = serde_json::Deserializer::from_slice(&json[start..]).into_iter::<String>();
+    if let Some(Ok(handle)) = values.next()
+        && people.name(&handle) != handle
+    {
+        let end = start + values.byte_offset();
+        json.splice(
+            start..end,
+            serde_json::Value::from(people.name(&handle))
+                .to_string()
+                .into_bytes(),
+        );
+    }
+    json
 }

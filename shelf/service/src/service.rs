@@ -43,6 +43,8 @@ pub struct ShelfService {
     pub(crate) fault_cache: FaultCache,
     /// The pictures of each kept revision of each environment's catalogue. Reading a catalogue takes long.
     pub(crate) pack_shots: Cache<BTreeMap<u64, Vec<Digest>>>,
+    /// The catalogue that was read last, if it had to be packed anew without forgotten reps.
+    pub(crate) served_catalogues: Cache<Option<bytes::Bytes>>,
     /// The files with the answers of each environment's ended jobs.
     pub(crate) answer_files: Cache<BTreeMap<u64, Vec<Digest>>>,
 }
@@ -77,6 +79,7 @@ impl ShelfService {
             strip_budget: StripBudget::default(),
             fault_cache: FaultCache::default(),
             pack_shots: Cache::new(ENVIRONMENTS_MAX),
+            served_catalogues: Cache::new(ENVIRONMENTS_MAX),
             answer_files: Cache::new(ENVIRONMENTS_MAX),
             threads,
             open_uploads: OpenUploads::new(),

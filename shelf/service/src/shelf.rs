@@ -1,7 +1,9 @@
 //! The calls about catalogues, visits, reports, the rep's answers, learnt pictures and webhooks.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use rebound_core::command::{Finish, Part};
 use rebound_core::limits::LIST_MAX;
 use rebound_core::query::{GetDocument, GetRolls, GetUpload, ListReports, ListRevisions};
@@ -14,7 +16,7 @@ use rebound_memory::{Lease, Refusal};
 use rebound_proto::v1;
 use rebound_service::DEFAULT_ENVIRONMENT;
 use rebound_service::authz::{OPERATE, READ, READ_REPORT, READ_VISIT, SUBMIT, VISIT, allow};
-use rebound_service::backend::{Consistency, NodeError};
+use rebound_service::backend::{Consistency, NodeError, People};
 use rebound_service::documents::unless_damaged;
 use rebound_service::{ApiError, CallContext, calls};
 use rebound_shelf::catalogue::Catalogue;
@@ -29,6 +31,7 @@ use crate::threads::overloaded;
 mod answers;
 mod corrections;
 mod packs;
+mod recognisers;
 mod search;
 mod supervision;
 mod unknown_packs;
@@ -38,9 +41,10 @@ mod webhooks;
 use answers::answer;
 use corrections::{approve_correction, correct, corrections, undo_correction, visit_packs};
 use packs::{name_pack, name_packs, pack_groups};
+use recognisers::choose_recogniser;
 use search::{products, stores};
 pub(crate) use search::{search, store_page, stores_matching};
-use supervision::{delete_visit, move_visit};
+use supervision::{cancel_visit, delete_visit, move_visit};
 use unknown_packs::unknown_packs;
 use visits::{add_photos, close_visit, get_visit, open_visit, reference, visits, watch_visit};
 pub(crate) use visits::{check_photos_of_rep, check_scene, date, job_of_visit};
@@ -57,6 +61,8 @@ calls! {
     "Shelf/CloseVisit", VISIT => close_visit(v1::CloseVisitRequest) -> v1::VisitReply;
     "Shelf/MoveVisit", OPERATE => move_visit(v1::MoveVisitRequest) -> v1::VisitReply;
     "Shelf/DeleteVisit", OPERATE => delete_visit(v1::DeleteVisitRequest) -> v1::DeleteVisitReply;
+    "Shelf/CancelVisit", VISIT => cancel_visit(v1::DeleteVisitRequest) -> v1::DeleteVisitReply;
+    "Shelf/ChooseRecogniser", OPERATE => choose_recogniser(v1::ChooseRecogniserRequest) -> v1::ChooseRecogniserReply;
     "Shelf/GetVisit", READ_REPORT => get_visit(v1::GetVisitRequest) -> v1::VisitReply;
     "Shelf/Visits", READ_VISIT => visits(v1::VisitsRequest) -> v1::VisitsReply;
     "Shelf/Report", READ_REPORT => report(v1::ReportRequest) -> v1::ReportReply;
@@ -219,17 +225,78 @@ async fn read_catalogue(
     call: &CallContext,
     request: v1::ReadCatalogueRequest,
 ) -> Result<v1::ReadCatalogueReply, ApiError> {
-    let query = GetDocument {
-        name: CATALOGUE.to_owned(),
-        revision: request.revision,
-        part: Some(request.part),
+    let people = service.people(call.environment());
+    let load = |revision, part| {
+        service.load(
+            call,
+            request.timeout_us,
+            GetDocument {
+                name: CATALOGUE.to_owned(),
+                revision,
+                part: Some(part),
+            },
+        )
     };
-    let found = service.load(call, request.timeout_us, query).await?;
+    if !people.pseudonyms().is_empty() {
+        let first = load(request.revision, 0).await?;
+        if let Some(packed) =
+            &*without_forgotten(service, call.environment(), first.revision, people.clone()).await?
+        {
+            let parts = Vec::from_iter(Part::split(packed).map(|(_, content, _)| content));
+            return Ok(v1::ReadCatalogueReply {
+                revision: Some(v1::Revision {
+                    bytes: packed.len() as u64,
+                    ..revision(&people, first.revision, &first.document)
+                }),
+                content: parts
+                    .get(request.part as usize)
+                    .cloned()
+                    .ok_or_else(|| invalid("part", "is beyond the last one"))?,
+                parts: parts.len() as u32,
+            });
+        }
+    }
+    let found = load(request.revision, request.part).await?;
     Ok(v1::ReadCatalogueReply {
-        revision: Some(revision(found.revision, &found.document)),
+        revision: Some(revision(&people, found.revision, &found.document)),
         content: found.content.into(),
         parts: found.document.parts,
     })
+}
+
+/// A revision of the catalogue, packed anew without forgotten reps. `None` if it names none.
+async fn without_forgotten(
+    service: &ShelfService,
+    environment: &str,
+    revision: u64,
+    people: Arc<People>,
+) -> Result<Arc<Option<Bytes>>, NodeError> {
+    let version = xxhash_rust::xxh3::xxh3_64_with_seed(&revision.to_le_bytes(), people.version);
+    if let Some(known) = service.served_catalogues.get(environment, version) {
+        return Ok(known);
+    }
+    let mut catalogue = service
+        .catalogues
+        .open(environment, revision)
+        .await?
+        .unwrap_or_default();
+    let repack = move || {
+        let theirs = catalogue
+            .stores
+            .iter_mut()
+            .filter(|store| !store.rep.is_empty() && search::rep_of(&people, &store.rep).is_empty());
+        let mut is_changed = false;
+        for store in theirs {
+            store.rep.clear();
+            is_changed = true;
+        }
+        is_changed.then(|| Bytes::from(pack(&catalogue)))
+    };
+    let packed = service.threads.run(repack).await?;
+    let bytes = packed.as_ref().map_or(0, Bytes::len);
+    Ok(service
+        .served_catalogues
+        .replace(environment, version, packed, bytes))
 }
 
 async fn catalogues(
@@ -243,7 +310,7 @@ async fn catalogues(
         .await?;
     let revisions = all
         .iter()
-        .map(|(_, number, one)| revision(*number, one))
+        .map(|(_, number, one)| revision(&service.people(call.environment()), *number, one))
         .collect();
     Ok(v1::CataloguesReply { revisions })
 }
@@ -274,7 +341,7 @@ async fn report(
         None => return Err(ApiError::invalid("language", "must be en or de")),
     };
     Ok(v1::ReportReply {
-        report: json.into(),
+        report: crate::revisions::with_name(json, &service.people(environment)).into(),
         revision,
     })
 }
@@ -312,7 +379,8 @@ async fn pictures(
     )?;
     let unusable: BTreeMap<String, String> = unusable.into_iter().collect();
     let later = all.into_iter().filter(|(one, _)| one.id > after);
-    let learnt = later.map(|(one, problem)| learnt(one, problem, &unusable));
+    let people = service.people(environment);
+    let learnt = later.map(|(one, problem)| learnt(&people, one, problem, &unusable));
     let learnt = learnt.take(LIST_MAX as usize).collect();
     let unused = unusable.into_iter().filter(|_| after.is_empty());
     let unused = unused.map(|(picture, problem)| v1::UnusedPicture { picture, problem });
@@ -345,18 +413,23 @@ fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
     }
 }
 
-fn revision(number: u64, one: &Document) -> v1::Revision {
+fn revision(people: &People, number: u64, one: &Document) -> v1::Revision {
     v1::Revision {
         revision: number,
         at_us: one.at.0,
-        by: one.by.clone(),
+        by: people.name(&one.by).to_owned(),
         bytes: one.bytes,
         note: one.note.clone(),
     }
 }
 
 /// `unusable` says why workers could not use the files with these digests.
-fn learnt(one: Learnt, problem: Option<String>, unusable: &BTreeMap<String, String>) -> v1::LearntPicture {
+fn learnt(
+    people: &People,
+    one: Learnt,
+    problem: Option<String>,
+    unusable: &BTreeMap<String, String>,
+) -> v1::LearntPicture {
     let picture = one.crop.digest().unwrap_or_default();
     let problem = problem.or_else(|| unusable.get(&picture).cloned());
     v1::LearntPicture {
@@ -365,7 +438,7 @@ fn learnt(one: Learnt, problem: Option<String>, unusable: &BTreeMap<String, Stri
         picture,
         visit: one.visit,
         question: one.question,
-        by: one.by,
+        by: people.name(&one.by).to_owned(),
         at_us: one.at_us,
         photo: one.pack.uri,
         problem: problem.unwrap_or_default(),

@@ -3,13 +3,12 @@
 //! One answer may change several documents. So its [`Plan`] is stored first, and cleared last. The leader finishes a plan
 //! that it finds, and nobody has to repeat a failed call.
 
-use rebound_core::command::Finish;
-use rebound_core::limits::REPORT_LASTS;
-use rebound_core::query::GetVisit;
-use rebound_core::reply::RequestError;
-use rebound_core::state::visits::{ASKED, VisitRef};
+use rebound_core::query::{GetVisit, VisitView};
+use rebound_core::state::uploads::PHOTO_LABEL;
+use rebound_core::state::visits::{ASKED, VisitRef, label};
 use rebound_core::types::Caller;
-use rebound_service::backend::NodeError;
+use rebound_proto::UploadUri;
+use rebound_service::backend::{Name, NodeError};
 use rebound_service::documents::unless_damaged;
 use rebound_shelf::correction::{Correction, Place};
 use rebound_shelf::teaching::Mark;
@@ -17,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::answers::{Said, change_list, read_list};
-use crate::lessons::teach;
+use crate::lessons::{self, teach};
+use crate::notes;
 use crate::pack_groups::marks;
 use crate::pictures::Learnt;
 use crate::service::ShelfService;
@@ -58,9 +58,7 @@ impl<'a> Teacher<'a> {
     /// Waits for its turn, and finishes the plan that an earlier call has left.
     pub async fn begin(service: &'a ShelfService, by: &Caller) -> Result<Teacher<'a>, NodeError> {
         let (environment, _turn) = (&by.environment, service.teaching.lock(&by.environment).await);
-        if let (_, Some(plan)) =
-            unless_damaged(service.documents.json::<Option<Plan>>(environment, PLAN, 0).await)?
-        {
+        if let Some(plan) = notes::read::<Option<Plan>>(&service.documents, environment, PLAN).await? {
             let author = Caller {
                 actor: plan.actor.clone(),
                 ..service.documents.origin(environment).by
@@ -102,6 +100,64 @@ impl<'a> Teacher<'a> {
         Ok(teacher)
     }
 
+    /// Takes back all that was learnt from one photo of a visit, or from all. Its report keeps the corrected names.
+    ///
+    /// It needs no plan: the caller deletes the photo afterwards, so a call that fails here has promised nothing.
+    pub async fn unlearn(
+        &self,
+        visit: &str,
+        view: Option<&VisitView>,
+        photo: Option<&str>,
+    ) -> Result<(), NodeError> {
+        let (service, by, environment) = (self.service, &self.by, &self.by.environment);
+        let jobs = view
+            .iter()
+            .flat_map(|view| &view.jobs)
+            .filter(|job| label(&job.job.labels, PHOTO_LABEL) == photo);
+        let jobs = Vec::from_iter(jobs.map(|job| job.id.0));
+        // A photo's job may have expired, and one that was given by its URL is known only by its job.
+        let is_meant = |uri: &str, job: u64| {
+            photo.is_none_or(|id| {
+                jobs.contains(&job) || UploadUri::parse(uri).is_some_and(|uri| uri.photo == id)
+            })
+        };
+        let strip = |correction: &mut Correction| {
+            let before = correction.samples.len();
+            correction
+                .samples
+                .retain(|sample| correction.visit != visit || !is_meant(&sample.uri, sample.place.job));
+            before > 0 && correction.samples.is_empty()
+        };
+        if let Some(view) = view.filter(|view| !view.row.record.archived) {
+            let strip_all = |said: &mut Said| {
+                said.corrections
+                    .iter_mut()
+                    .for_each(|correction| _ = strip(correction))
+            };
+            unless_damaged(change_list(&service.documents, by, ASKED, view, strip_all).await)?;
+        }
+        lessons::remove_where(&service.documents, by, |correction| {
+            strip(correction) || (photo.is_none() && correction.visit == visit)
+        })
+        .await?;
+        let mut learnt = service.pictures.all_learnt(environment).await?;
+        learnt.retain(|picture| picture.visit == visit && is_meant(&picture.pack.uri, picture.pack.job));
+        service
+            .pictures
+            .remove_learnt(
+                by,
+                &Vec::from_iter(learnt.iter().map(|picture| picture.id.clone())),
+            )
+            .await?;
+        for name in learnt
+            .into_iter()
+            .filter_map(|picture| Name::new(environment, picture.crop.digest()?.parse().ok()?).ok())
+        {
+            service.files.retire(name).await;
+        }
+        Ok(())
+    }
+
     /// Carries the plan out. If this fails half-way, the leader does the rest.
     pub async fn commit(self) -> Result<(), NodeError> {
         let Teacher {
@@ -119,7 +175,7 @@ impl<'a> Teacher<'a> {
             return Box::pin(plan.apply(service, &by)).await;
         }
         service.pictures.pauses.note(&by.environment);
-        store(service, &by.environment, Some(&plan)).await?;
+        notes::write(&service.documents, &by.environment, PLAN, &plan).await?;
         plan.finish(service, &by).await
     }
 }
@@ -129,25 +185,11 @@ fn is_final(why: &NodeError) -> bool {
     why.rejection().is_some() || matches!(why, NodeError::Unreadable(_))
 }
 
-async fn store(service: &ShelfService, environment: &str, plan: Option<&Plan>) -> Result<(), NodeError> {
-    let content = serde_json::to_vec(&plan).map_err(|_| RequestError::Unknown)?;
-    let after = service.documents.newest(environment, PLAN).await?;
-    let finish = Finish {
-        lasts: REPORT_LASTS,
-        ..Finish::default()
-    };
-    service
-        .documents
-        .put(environment, PLAN, after, content, finish)
-        .await
-        .map(drop)
-}
-
 impl Plan {
     async fn finish(self, service: &ShelfService, by: &Caller) -> Result<(), NodeError> {
         let applied = Box::pin(self.apply(service, by)).await;
         if applied.as_ref().err().is_none_or(is_final) {
-            store(service, &by.environment, None).await?;
+            notes::write(&service.documents, &by.environment, PLAN, &()).await?;
         }
         applied
     }

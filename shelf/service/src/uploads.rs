@@ -23,6 +23,7 @@ use rebound_service::{ApiError, CallContext, ErrorCode, calls};
 
 use crate::service::ShelfService;
 use crate::shelf::{check_photos_of_rep, check_scene, job_of_visit};
+use crate::teacher::Teacher;
 
 mod receive;
 mod resent;
@@ -258,7 +259,7 @@ async fn delete(
     let view = service
         .visit(call, timeout_us, VisitRef::Id(request.visit))
         .await?;
-    let (visit, date) = (view.row.id, view.row.record.date);
+    let (visit, date) = (view.row.id.clone(), view.row.record.date);
     if let Some(id) = &request.photo {
         check_id(id)?;
     }
@@ -276,11 +277,14 @@ async fn delete(
     let (facts, photo) = (&service.facts, request.photo.as_deref());
     // Crops go first, in case this leader dies. The second call finds newer ones, and reports errors.
     let _ = facts.forget_crops(call.environment(), date, &visit, photo).await;
+    let teacher = Teacher::begin(service, &call.caller()).await?;
+    teacher.unlearn(&visit, Some(&view), photo).await?;
     let command = UploadCommand::Delete {
         visit: visit.clone(),
         photo: request.photo.clone(),
     };
     service.write(call, timeout_us, command).await?;
+    drop(teacher);
     service.files.discard(names).await;
     let forgotten = facts.forget_crops(call.environment(), date, &visit, photo).await;
     forgotten.map_err(ApiError::after_write)?;

@@ -1,13 +1,15 @@
 //! Reads a list of people who are to get links. Start with [`read`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_text::error::FileError;
 use rebound_text::{Row, Table, loose_name, plain_name};
 
 use super::cells::is_blank;
 use super::file::{Sheet, sheets};
-use super::{File, noise};
+use super::vocabulary::{REP, REP_EMAIL, STORE, STORE_NAME, STORE_NUMBER};
+use super::{File, Kind, TableReport, Warning, noise};
+use crate::catalogue::Catalogue;
 
 /// Maximum size of a list, in bytes.
 pub const BYTES_MAX: usize = 2 << 20;
@@ -18,12 +20,25 @@ const ROLES: [&str; 4] = ["rep", "reader", "submitter", "operator"];
 
 /// The headers of each column as loose names, the best first.
 const LOGIN: &str = "username user login benutzername benutzer utilisateur usuario";
-const NAME: &str = "fullname displayname repname salesrep employeename name names nom nombre person people employee \
-     mitarbeiter rep reps";
+const NAME: &str =
+    "fullname displayname employeename name names nom nombre person people employee mitarbeiter reps";
 /// Beside a surname, `name` is the first name, and the other way round.
 const FIRST: &str = "firstname givenname forename vorname prenom nombre name";
 const LAST: &str = "lastname surname familyname nachname familienname apellidos apellido nom name";
-const EMAIL: &str = "email emailaddress mail emailadresse courriel correo";
+const EMAIL: &str = "email emailaddress mail emailadresse courriel correo primaryemail";
+/// Entra ID's name for signing in. It stands in for an address that is lacking.
+const PRINCIPAL: &str = "userprincipalname";
+/// A directory's columns that say whether an account is on, each with the values that mean no.
+const SWITCHES: [(&str, &str); 2] = [
+    (
+        "accountenabled enabled active status",
+        "false falsch faux falso no 0 suspended archived disabled inactive deprovisioned",
+    ),
+    (
+        "suspended blockcredential blocksignin",
+        "true wahr vrai verdadero yes 1",
+    ),
+];
 const ROLE: &str = "role rolle rol";
 
 /// A row that can get a link.
@@ -63,7 +78,14 @@ pub fn read(file: &File, role: &str, known: &[Known]) -> Result<Vec<Result<Invit
         fix: "save it as XLSX without a password, or as CSV in UTF-8".to_owned(),
         ..error
     })?;
-    let mut lists = sheets.iter().map(rows).filter(|rows| !rows.is_empty());
+    // Beside a sheet with a header, those without one are notes.
+    let has_header = |sheet: &Sheet| sheet.table(is_header).is_some();
+    let needs_header = sheets.iter().any(has_header);
+    let mut lists = sheets
+        .iter()
+        .filter(|sheet| !needs_header || has_header(sheet))
+        .map(rows)
+        .filter(|rows| !rows.is_empty());
     let Some(rows) = lists.next() else {
         return refuse("names nobody".to_owned(), "write one person in each line");
     };
@@ -136,7 +158,7 @@ fn fault(one: &Invitee, known: Option<&Known>, earlier: Option<u64>) -> Option<(
             ),
             known if known.revoked => (
                 format!("`{name}` was revoked"),
-                "to undo that, add this person alone",
+                "let her in again, or add her namesake alone",
             ),
             known if known.role != *role => (
                 format!("`{name}` has the role {}, not {role}", known.role),
@@ -168,7 +190,17 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
         return typed.chain(cells).flatten().take(ROWS_MAX + 1).collect();
     };
     let parts = name_columns(&table.first);
-    let [email, role] = [EMAIL, ROLE].map(|headers| column(&table.first, headers));
+    let [email, role, principal, rep_email] =
+        [EMAIL, ROLE, PRINCIPAL, REP_EMAIL].map(|headers| column(&table.first, headers));
+    let (email, of_stores) = (rep_email.or(email), is_of_stores(&table.first));
+    if of_stores && parts == [None; 2] {
+        return vec![Err(table.first.error(
+            "",
+            "is a list of stores without their reps",
+            "add a column `rep`",
+        ))];
+    }
+    let switches = SWITCHES.map(|(headers, off)| (column(&table.first, headers).filter(|_| !of_stores), off));
     // Exports repeat their header on each page.
     let head = table.first.clone();
     let is_head = |row: &Row<'_>| row.cells().eq(head.cells());
@@ -181,27 +213,92 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
             ));
         }
         let cell = |at: Option<usize>| at.map_or("", |at| row.get(at));
+        if switches
+            .iter()
+            .any(|(at, off)| off.split(' ').any(|value| value == loose_name(cell(*at))))
+        {
+            return Err(row.error(
+                "",
+                "this account is disabled",
+                "if she needs access, add her alone",
+            ));
+        }
         // Address books have many names for this column.
         let email = email.or_else(|| row.cells().position(|cell| cell.contains('@')));
-        Ok(invitee(
-            row.line,
-            &parts.map(cell).join(" "),
-            cell(role),
-            cell(email),
-        ))
+        let email = if cell(email).trim().is_empty() {
+            principal
+        } else {
+            email
+        };
+        let name = parts.map(cell).join(" ");
+        let name = if name.trim().is_empty() {
+            cell(column(&head, "displayname"))
+        } else {
+            &name
+        };
+        Ok(invitee(row.line, name, cell(role), cell(email)))
     };
-    let written = table.filter(|row| !row.as_ref().is_ok_and(is_head));
+    // A rep has many stores, and a store may have no rep.
+    let mut reps = BTreeSet::from([String::new()]);
+    let written = table.filter(|row| {
+        !row.as_ref().is_ok_and(|row| {
+            is_head(row)
+                || of_stores
+                    && parts[0].is_some_and(|at| !reps.insert(plain_name(row.get(at)).to_lowercase()))
+        })
+    });
     written
         .take(ROWS_MAX + 1)
         .map(|row| row.and_then(person))
         .collect()
 }
 
+/// In such a list, `name` is the store's. A list of people may name each one's store too, but behind her.
+fn is_of_stores(head: &Row<'_>) -> bool {
+    let store = [STORE_NUMBER, STORE, STORE_NAME]
+        .into_iter()
+        .filter_map(|headers| column(head, headers))
+        .min();
+    let has = |headers| column(head, headers).is_some();
+    store.is_some()
+        && (has(REP)
+            || has(REP_EMAIL)
+            || (store == Some(0) && !has(LOGIN) && !has(ROLE) && column(head, FIRST) == column(head, LAST)))
+}
+
+/// The reps of all stores, if an import has a list of stores.
+pub fn listed_reps(tables: &[TableReport], catalogue: &Catalogue) -> Vec<String> {
+    let has_stores = tables.iter().any(|table| table.kind == Some(Kind::Stores));
+    let reps = catalogue
+        .stores
+        .iter()
+        .map(|store| &store.rep)
+        .filter(|rep| has_stores && !rep.is_empty());
+    BTreeSet::from_iter(reps).into_iter().cloned().collect()
+}
+
+/// The warning about those of [`listed_reps`] who match nobody.
+pub fn unmatched_reps(names: Vec<String>) -> Option<Warning> {
+    let problem =
+        "reps of stores match nobody who can sign in; invite them, or spell them as in the list of people"
+            .to_owned();
+    (!names.is_empty()).then(|| Warning {
+        problem,
+        count: names.len(),
+        examples: names.into_iter().take(5).collect(),
+    })
+}
+
 /// The columns that together name a person.
 fn name_columns(head: &Row<'_>) -> [Option<usize>; 2] {
     let [login, name, first, last] = [LOGIN, NAME, FIRST, LAST].map(|headers| column(head, headers));
-    // In a list of stores, `name` is the store's.
-    let login = login.or(column(head, "store").and(column(head, "rep")));
+    let rep = column(head, REP);
+    if is_of_stores(head) {
+        return [rep.or(column(head, REP_EMAIL)), None];
+    }
+    let name = column(head, "fullname displayname repname salesrep")
+        .or(name)
+        .or(rep);
     match (login, first.zip(last)) {
         (None, Some((one, other))) if one != other => [first, last],
         _ => [login.or(name).or(first).or(last), None],
@@ -209,7 +306,11 @@ fn name_columns(head: &Row<'_>) -> [Option<usize>; 2] {
 }
 
 fn column(row: &Row<'_>, headers: &str) -> Option<usize> {
-    let cells: Vec<String> = row.cells().map(loose_name).collect();
+    // Google adds remarks to its headers, as in `Status [READ ONLY]`.
+    let cells = Vec::from_iter(
+        row.cells()
+            .map(|cell| loose_name(cell.split(" [").next().unwrap_or(cell))),
+    );
     headers
         .split(' ')
         .find_map(|header| cells.iter().position(|cell| cell == header))
@@ -223,7 +324,14 @@ fn is_header(row: &Row<'_>) -> bool {
     let names = |headers| column(row, headers).is_some_and(|at| !is_role(at) || has(ROLE));
     is_split(row)
         && row.cells().all(|cell| !cell.contains('@'))
-        && (names(LOGIN) || names(NAME) || has(EMAIL) || has(FIRST) || has(LAST))
+        && (names(LOGIN)
+            || names(NAME)
+            || names(REP)
+            || has(REP_EMAIL)
+            || has(PRINCIPAL)
+            || has(EMAIL)
+            || has(FIRST)
+            || has(LAST))
 }
 
 /// False if the row was read with the wrong separator.
@@ -320,6 +428,33 @@ mod tests {
             assert_eq!(list(text.as_bytes()), wanted, "{text:?}");
         }
         assert_eq!(list(b"S\xfcd 1;s@example.com\nNord 2;reader"), wanted);
+    }
+
+    #[test]
+    fn a_directorys_export_leaves_out_disabled_accounts() {
+        for text in [
+            "userPrincipalName,displayName,surname,mail,givenName,userType,accountEnabled\ns@example.com,Süd 1,,,,Member,True\nn@example.com,Nord 2,2,n@example.com,Nord,Member,False",
+            "First Name [Required],Last Name [Required],Email Address [Required],Status [READ ONLY],New Status [UPLOAD ONLY]\nSüd,1,s@example.com,Active,\nNord,2,n@example.com,Suspended,",
+        ] {
+            assert_eq!(
+                list(text.as_bytes()),
+                ["Süd 1/rep/s@example.com/true", "3: this account is disabled"]
+            );
+        }
+    }
+
+    #[test]
+    fn a_list_of_stores_gives_each_rep_once_and_no_store() {
+        for rep in ["Rep", "Sales Representative", "Rep name"] {
+            assert_eq!(
+                list(format!("Store No,Name,{rep}\n1,Quay,a\n2,Ring,\n3,Mall,A\n4,Park,b").as_bytes()),
+                ["a/rep//true", "b/rep//true"]
+            );
+        }
+        assert_eq!(
+            list(b"Store No,Name\n1,Quay"),
+            ["1: is a list of stores without their reps"]
+        );
     }
 
     #[test]

@@ -69,6 +69,10 @@ pub const STORE: &str = "store shop outlet filiale markt verkaufsstelle magasin 
      client cliente";
 pub const STORE_NAME: &str = "storename shopname outletname filialname marktname nommagasin nomdumagasin \
      nombretienda customername kundenname nomclient";
+/// Lists of stores and of people share these two.
+pub const REP: &str = "rep salesrep fieldrep repname salesrepname representative salesrepresentative fieldrepresentative \
+     salesperson merchandiser aussendienst aussendienstmitarbeiter vertreter commercial representant vendedor representante";
+pub const REP_EMAIL: &str = "repemail salesrepemail representativeemail salesrepresentativeemail";
 pub const CHAIN: &str = "chain banner retailer kette handelskette vertriebslinie enseigne cadena";
 pub const CHANNEL: &str = "channel storetype storeformat vertriebskanal kanal vertriebstyp canal \
      typemagasin tipotienda";

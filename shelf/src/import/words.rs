@@ -297,10 +297,7 @@ pub const PLANS: [Plan; 7] = [
             (Field::SalesRegion, &[REGION]),
             (Field::StoreGroup, &[GROUP]),
             (Field::Planogram, &[PLANOGRAM]),
-            (
-                Field::Rep,
-                &["rep salesrep fieldrep merchandiser aussendienst vertreter commercial vendedor"],
-            ),
+            (Field::Rep, &[REP, REP_EMAIL]),
             (
                 Field::Address,
                 &["address street streetaddress adresse anschrift strasse rue direccion calle"],

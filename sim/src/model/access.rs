@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rebound_core::command::{Command, Entry};
 use rebound_core::limits::WORKER_KNOWN_FOR;
 use rebound_core::state::State;
-use rebound_core::state::access::{Purpose, Revocation, Role, SigningKey, Subject};
+use rebound_core::state::access::{PersonChange, Purpose, Revocation, Role, SigningKey, Subject};
 use rebound_core::types::{Caller, EntryId, Time};
 use rebound_core::version::WEB;
 
@@ -28,6 +28,8 @@ pub(super) struct Access {
     made: BTreeMap<[u8; 32], Time>,
     signing_key: Option<SigningKey>,
     signed_out: BTreeSet<(Subject, Time)>,
+    /// The environment and name of each person who was added with a name, and is not forgotten.
+    names: BTreeMap<Subject, Subject>,
 }
 
 /// Whether a secret can be used at the time `now`.
@@ -99,6 +101,10 @@ impl Access {
             Command::SignOut { user, session } => {
                 self.signed_out.insert((user.clone(), *session));
             }
+            Command::Person {
+                user: user @ Subject::User { environment, .. },
+                change,
+            } => self.change_person(id, environment, user, change),
             Command::SetSigningKey { key } => self.signing_key = self.signing_key.or(Some(*key)),
             Command::Revoke {
                 what: Revocation::Secret(hash),
@@ -112,6 +118,33 @@ impl Access {
                 if let Some(holder) = self.holders.get_mut(&Subject::Worker { machine }) {
                     *holder = (None, None, now);
                 }
+            }
+            _ => {}
+        }
+    }
+
+    fn change_person(&mut self, id: EntryId, environment: &str, user: &Subject, change: &PersonChange) {
+        let is_free = |name: &str| {
+            !self
+                .names
+                .values()
+                .any(|taken| *taken == Subject::user(environment, name))
+        };
+        match change {
+            PersonChange::Add { name, role, .. } if is_free(name) && !self.holders.contains_key(user) => {
+                self.holders
+                    .insert(user.clone(), (Some(*role), Some(id), self.now));
+                self.names.insert(user.clone(), Subject::user(environment, name));
+            }
+            PersonChange::Rename(name) if is_free(name) && self.names.contains_key(user) => {
+                self.names.insert(user.clone(), Subject::user(environment, name));
+            }
+            PersonChange::Forget => {
+                self.holders
+                    .entry(user.clone())
+                    .or_insert((Some(Role::Rep), None, self.now))
+                    .1 = None;
+                self.names.remove(user);
             }
             _ => {}
         }
@@ -189,6 +222,12 @@ impl Access {
             return Some("the signing key is not the first one in the log".to_owned());
         }
         let (access, now) = (state.access(), state.now());
+        for (user, named) in &self.names {
+            if !matches!((access.holder(user), named), (Some(holder), Subject::User { name, .. }) if holder.person.name == *name)
+            {
+                return Some(format!("{user} should have the name of {named}"));
+            }
+        }
         for (user, session) in &self.signed_out {
             if !access
                 .sign_outs()

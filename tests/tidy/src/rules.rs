@@ -35,6 +35,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-alarms", ""),
     ("rebound-memory", ""),
     ("rebound-turns", ""),
+    ("rebound-oidc", ""),
     ("rebound-text", "memory"),
     ("rebound-jpeg", ""),
     ("rebound-strip", ""),
@@ -62,7 +63,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-intake", "core text"),
     (
         "rebound-service",
-        "alarms api core ec2 intake proto text tls turns",
+        "alarms api core ec2 intake oidc proto text tls turns",
     ),
     (
         "rebound-shelf-service",

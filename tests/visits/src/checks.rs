@@ -202,7 +202,10 @@ pub async fn facts(cluster: &Cluster, reports: &Reports) {
     };
     for tenant in TENANTS {
         let (app, mut expected, mut kept) = (App::office(cluster, tenant), Vec::new(), Vec::new());
-        for (_, report) in newest(reports).iter().filter(|(key, _)| key.0 == tenant) {
+        for (_, report) in newest(reports)
+            .iter()
+            .filter(|(key, report)| key.0 == tenant && !report.is_abandoned())
+        {
             let mut builder = Builder::default();
             builder.add_report(report);
             expected.extend(rows(report.day, &[builder.finish().unwrap().bytes]));

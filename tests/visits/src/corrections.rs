@@ -7,6 +7,7 @@ use rebound_service::{ApiError, ErrorCode};
 use rebound_shelf::look::Look;
 use rebound_shelf::report::Report;
 use rebound_shelf_service::shelf::Shelf;
+use rebound_shelf_service::uploads::Uploads;
 use rebound_tls::Role;
 use serde_json::json;
 
@@ -328,4 +329,50 @@ fn a_report_doubts_a_price_that_other_stores_do_not_have() {
         wait(MINUTE).await;
         assert!(doubted(4, "6.90").await && !doubted(5, "39.90").await);
     });
+}
+
+#[test]
+fn deleting_a_photo_or_a_visit_takes_back_what_it_has_taught() {
+    for is_whole_visit in [false, true] {
+        story(async |rep, office| {
+            let other = Visit::new(office.app, 1).await;
+            let kept = (
+                vec![other.correct(Some(1), "5").await.unwrap()],
+                learnt(office.app).await,
+            );
+            office.correct(Some(2), "4").await.unwrap();
+            rep.correct(Some(0), "6").await.unwrap();
+            assert_eq!(
+                (
+                    learnt(office.app).await.len(),
+                    Visit::new(rep.app, 2).await.pack(0).await.sku
+                ),
+                (2, "6".into())
+            );
+            if is_whole_visit {
+                call!(
+                    office.app,
+                    Shelf.delete_visit,
+                    DeleteVisitRequest { visit: &rep.id }
+                )
+                .unwrap();
+            } else {
+                call!(
+                    office.app,
+                    Uploads.delete,
+                    DeleteUploadsRequest {
+                        visit: &rep.id,
+                        photo: "1".to_owned()
+                    }
+                )
+                .unwrap();
+                assert_eq!(office.pack(2).await.sku, "4");
+            }
+            assert_eq!(
+                (listed(office.app, office.app).await, learnt(office.app).await),
+                kept
+            );
+            assert_eq!(Visit::new(rep.app, 3).await.pack(0).await.sku, "0");
+        });
+    }
 }

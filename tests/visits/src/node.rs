@@ -132,6 +132,7 @@ pub fn clocks(process: &Process) -> Now {
 pub struct Driver {
     pub node: Arc<Node>,
     pub replica: Replica,
+    pub users: rebound_service::backend::Users,
     pub store: Arc<Mutex<Store>>,
     pub machines: Machines,
     pub reports: mpsc::UnboundedSender<ReportWork>,
@@ -204,6 +205,7 @@ impl Driver {
             .persist
             .as_ref()
             .is_some_and(|order| !order.entries.is_empty());
+        self.users.update(self.replica.state());
         self.dispatch(out, staged);
         let status = self.replica.status();
         let leader = status

@@ -16,7 +16,7 @@ use rebound_scheduler::drivers::store::photos::Reader;
 use rebound_scheduler::server::run_duties;
 use rebound_scheduler::tasks::backups::{Health, Sources};
 use rebound_service::Service;
-use rebound_service::backend::{Account, ApiError, Backend, BackupHealth, Host, Survey, Users};
+use rebound_service::backend::{Account, ApiError, Backend, BackupHealth, Host, Survey, Users, oidc};
 use rebound_shelf_service::ShelfService;
 use rebound_tls::Authority;
 use tokio::sync::mpsc;
@@ -60,6 +60,7 @@ impl Server {
             desired: Default::default(),
         });
         let driver = Driver {
+            users: Users::default(),
             node: node.clone(),
             replica: Replica::recover(own, store.recover().unwrap(), clocks(&process)).unwrap(),
             store: machine.store.clone(),
@@ -85,7 +86,8 @@ impl Server {
                 webhooks: cluster.webhooks.clone(),
                 bucket: cluster.report_bucket.clone(),
             }),
-            users: Users::default(),
+            providers: host.clone(),
+            users: driver.users.clone(),
         };
         let shelf = Arc::new(ShelfService::new(Arc::new(Service::new(backend, None))));
         let sources = Sources {
@@ -227,5 +229,12 @@ impl Host for ThisServer {
     }
     async fn write_at(&self, _: ReplicaId, _: v1::WriteRequest) -> Result<v1::WriteReply, ApiError> {
         Err(ApiError::unavailable("the caller must ask the leader itself"))
+    }
+}
+
+#[async_trait]
+impl oidc::Transport for ThisServer {
+    async fn send(&self, _: oidc::HttpRequest) -> std::io::Result<oidc::HttpResponse> {
+        Err(std::io::ErrorKind::HostUnreachable.into())
     }
 }

@@ -5,9 +5,11 @@ use rand::rngs::SmallRng;
 use rebound_core::types::SECOND;
 use rebound_insight::{Day, Table, export};
 use rebound_proto::v1;
+use rebound_service::access::Access;
 use rebound_service::backend::Digest;
 use rebound_shelf_service::insight::Insight;
 use rebound_shelf_service::shelf::Shelf;
+use rebound_tls::Role;
 
 use crate::app::{App, call, found};
 use crate::checks;
@@ -180,5 +182,63 @@ fn a_move_and_a_deletion_outlive_the_death_of_their_leader_after_each_step() {
             cluster.copies(&shop::photo(app.tenant, &mut SmallRng::seed_from_u64(2))),
             0
         );
+    });
+}
+
+#[test]
+fn a_forgotten_rep_leaves_facts_and_bucket_although_the_leader_dies_after_each_step() {
+    simulate(1, async {
+        let cluster = Cluster::start(Setup::THREE).await;
+        let app = App::office(&cluster, TENANTS[0]);
+        app.move_in().await;
+        for steps in 1..=12 {
+            let (name, visit) = (format!("leaver-{steps}"), steps.to_string());
+            App::new(&cluster, app.tenant, Role::Rep, &name)
+                .photograph(&visit, "2026-12-28", steps as u64)
+                .await;
+            app.finished(&visit).await;
+            let is_in_bucket = || {
+                let copy = cluster.report_bucket.objects()["insight/visits/environment=north/day=2026-12-28/data.parquet"].clone();
+                copy.windows(6).any(|bytes| bytes == b"leaver")
+            };
+            wait(11 * MINUTE).await;
+            assert!(is_in_bucket());
+            call!(
+                app,
+                Access.forget_user,
+                ForgetUserRequest {
+                    environment: app.tenant,
+                    name: &name,
+                    unlisted: true
+                }
+            )
+            .unwrap();
+            let leader = cluster.machines.leader().unwrap();
+            leader.process.state().steps_left = Some(steps);
+            wait(10 * SECOND).await;
+            leader.process.state().steps_left = None;
+            cluster.revive();
+            wait(11 * MINUTE).await;
+            assert!(!is_in_bucket(), "after {steps} steps");
+            assert_eq!(
+                app.report(&visit, 0).await.unwrap().rep,
+                format!("(forgotten {steps})")
+            );
+        }
+    });
+}
+
+#[test]
+fn a_visit_that_is_abandoned_without_a_photo_gives_no_facts() {
+    simulate(1, async {
+        let cluster = Cluster::start(Setup::ONE).await;
+        let app = App::office(&cluster, TENANTS[0]);
+        app.move_in().await;
+        app.open("mistapped", 0, "").await;
+        pass(DAY).await;
+        wait(MINUTE).await;
+        assert!(app.report("mistapped", 1).await.unwrap().is_partial());
+        let facts = call!(app, Insight.days, InsightDaysRequest {}).unwrap();
+        assert_eq!((facts.days, facts.waiting), (vec![], 0));
     });
 }

@@ -1,8 +1,9 @@
 // Calls to the HTTP API.
 
 import { setClock } from "./clock.js";
+import { translated } from "./language.js";
 
-/** @typedef {{environment: string, name: string}} Person */
+/** @typedef {{environment: string, name: string, handle?: string}} Person Earlier releases know no handle: it was her name. */
 
 /** A call that failed. `status` is 0 if no answer came. */
 export class Problem extends Error {
@@ -29,12 +30,12 @@ export class Problem extends Error {
 
   /** An answer that is not ours, such as the page of a shop's wireless network. */
   static intercepted() {
-    return new Problem(0, "Something on the network has answered in the server's place.", "network");
+    return new Problem(0, translated("Something on the network has answered in the server's place.", "Etwas im Netzwerk hat anstelle des Servers geantwortet."), "network");
   }
 
   /** @param {unknown} error */
   static from(error) {
-    return error instanceof Problem ? error : new Problem(0, "The server cannot be reached.");
+    return error instanceof Problem ? error : new Problem(0, translated("The server cannot be reached.", "Der Server ist nicht erreichbar."));
   }
 }
 
@@ -59,7 +60,7 @@ export function actFor(person, listener) {
  * @param {string} url
  */
 export function withPerson(url) {
-  return ownPerson ? url + (url.includes("?") ? "&" : "?") + path`person=${ownPerson.environment}/${ownPerson.name}` : url;
+  return ownPerson ? url + (url.includes("?") ? "&" : "?") + path`person=${ownPerson.environment}/${ownPerson.handle ?? ownPerson.name}` : url;
 }
 
 /**
@@ -115,7 +116,7 @@ export async function request(url, { method, json, body, headers, signal, silenc
     body: json === undefined ? body : JSON.stringify(json),
     headers: {
       ...credentials,
-      ...(person && { "Rebound-Person": path`${person.environment}/${person.name}` }),
+      ...(person && { "Rebound-Person": path`${person.environment}/${person.handle ?? person.name}` }),
       ...(json !== undefined && { "Content-Type": "application/json" }),
       ...headers,
     },
@@ -131,7 +132,7 @@ export async function request(url, { method, json, body, headers, signal, silenc
   if (isOurs && answer.headers.get("Cache-Control") === "no-store") setClock(answer.headers.get("Date"));
   if (!answer.ok) {
     const { detail, field } = await answer.json().catch(() => ({}));
-    const problem = new Problem(answer.status, detail ?? `The server answered ${answer.status}.`, field);
+    const problem = new Problem(answer.status, detail ?? translated(`The server answered ${answer.status}.`, `Der Server hat mit ${answer.status} geantwortet.`), field);
     if (problem.status === 401) onUnauthorized(problem);
     failed(problem);
   }

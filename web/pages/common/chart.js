@@ -2,6 +2,7 @@
 
 import uPlot from "../vendor/uplot.js";
 import { clock, day, minute, moment } from "./format.js";
+import { translated } from "./language.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./preact.js";
 
 /** @import { Format } from "./format.js" */
@@ -128,9 +129,12 @@ function tokenOf(line, place) {
  */
 function describe({ name, values }, format) {
   const known = values.filter((value) => value !== null);
-  if (!known.length) return `${name}: no values.`;
+  if (!known.length) return translated(`${name}: no values.`, `${name}: keine Werte.`);
   const [lowest, highest] = [Math.min(...known), Math.max(...known)].map(format);
-  return `${name}: from ${format(known[0])} to ${format(known.at(-1))}, lowest ${lowest}, highest ${highest}.`;
+  return translated(
+    `${name}: from ${format(known[0])} to ${format(known.at(-1))}, lowest ${lowest}, highest ${highest}.`,
+    `${name}: von ${format(known[0])} auf ${format(known.at(-1))}, Tiefstwert ${lowest}, Höchstwert ${highest}.`,
+  );
 }
 
 /**

@@ -1,5 +1,7 @@
 // Numbers and times for the pages for desks. Times are UTC, as on the command line.
 
+import { translated } from "./language.js";
+
 /** Stands for a value that is not known. */
 export const UNKNOWN = "–";
 
@@ -16,7 +18,7 @@ export function format(show) {
 
 /** @param {Intl.NumberFormatOptions} options */
 function number(options) {
-  return format(new Intl.NumberFormat("en-US", options).format);
+  return format(new Intl.NumberFormat(translated("en-US", "de"), options).format);
 }
 
 /** 12,345 */
@@ -52,8 +54,8 @@ export const duration = format((value) => {
  * @param {number} amount
  * @param {string} noun
  */
-export function counted(amount, noun) {
-  return `${count(amount)} ${noun}${amount === 1 ? "" : "s"}`;
+export function counted(amount, noun, plural = `${noun}s`) {
+  return `${count(amount)} ${amount === 1 ? noun : plural}`;
 }
 
 /**
@@ -66,7 +68,7 @@ export function epoch(time) {
 
 /** @param {Intl.DateTimeFormatOptions} options */
 function time(options) {
-  const formatter = new Intl.DateTimeFormat("en-GB", { timeZone: "UTC", ...options });
+  const formatter = new Intl.DateTimeFormat(translated("en-GB", "de"), { timeZone: "UTC", ...options });
   return format((seconds) => formatter.format(seconds * 1000));
 }
 

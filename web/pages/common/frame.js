@@ -1,5 +1,6 @@
 // Signs in, and shows the bar at the top of the pages for desks.
 
+import { hasGerman, language, switchLanguage, translated } from "./language.js";
 import { html, render } from "./preact.js";
 import { openSession, useAccess } from "./session.js";
 import { Loading, ProblemNotice, useLoad } from "./ui.js";
@@ -8,9 +9,10 @@ import { Loading, ProblemNotice, useLoad } from "./ui.js";
 
 /** The pages, and the roles that can use them. The servers check each call by themselves. */
 const PAGES = [
-  { url: "/map", name: "Map", about: "Are we in time, what does it cost, and why?", roles: "reader submitter operator admin monitor" },
-  { url: "/office", name: "Head office", about: "Distribution, availability, share and prices.", roles: "reader submitter operator admin" },
-  { url: "/rep", name: "Visits", about: "Photograph a shelf, and see what to do.", roles: "rep submitter operator admin" },
+  { url: "/office", name: translated("Head office", "Zentrale"), about: translated("Distribution, availability, share and prices.", "Distribution, Verfügbarkeit, Regalanteil und Preise."), roles: "reader submitter operator admin" },
+  { url: "/rep", name: translated("Visits", "Besuche"), about: translated("Photograph a shelf, and see what to do.", "Ein Regal fotografieren und sehen, was zu tun ist."), roles: "rep submitter operator admin" },
+  { url: "/map", name: translated("Map", "Karte"), about: translated("Are we in time, what does it cost, and why?", "Sind wir im Zeitplan, was kostet es und warum? Auf Englisch."), roles: "reader submitter operator admin monitor" },
+  { url: "/settings", name: translated("Settings", "Einstellungen"), about: translated("Company sign-in, recogniser, retention, tokens, webhook and exports.", "Firmenanmeldung, Erkennung, Aufbewahrung, Tokens, Webhook und Exporte."), roles: "operator admin" },
 ];
 
 /** @param {Session} session */
@@ -33,12 +35,14 @@ export function start(Page) {
       html`<a href=${page.url} aria-current=${page.url === location.pathname ? "page" : undefined}>${page.name}</a>`;
     return html`<header class="bar">
         <a class="brand" href="/"><img src="/assets/common/logo.svg" alt="" width="24" height="24" />Rebound</a>
-        <nav aria-label="Pages">${session && pagesOf(session).map(link)}</nav>
+        <nav aria-label=${translated("Pages", "Seiten")}>${session && pagesOf(session).map(link)}</nav>
         ${session && html`<small><bdi>${session.name}</bdi> · ${session.role} · <bdi>${session.environment}</bdi></small>`}
+        ${hasGerman && html`<small><button class="link" lang=${translated("de", "en")} onClick=${switchLanguage}>${translated("Deutsch", "English")}</button></small>`}
       </header>
       ${session
         ? html`<${Page} session=${session} />`
         : html`<main class="narrow stack"><${ProblemNotice} problem=${problem} /><${Loading} /></main>`}`;
   }
+  document.documentElement.lang = language;
   render(html`<${Frame} />`, document.body);
 }

@@ -1,16 +1,19 @@
-// The language of the pages that reps see. The sentences of a report come from the server.
+// The language of the pages. The sentences of a report come from the server.
+
+/** The map is in English only, with all the parts that it shares with other pages. */
+export const hasGerman = location.pathname !== "/map";
 
 /** @type {"en" | "de"} */
-export const language = (localStorage.getItem("language") ?? navigator.language).startsWith("de") ? "de" : "en";
+export const language = hasGerman && (localStorage.getItem("language") ?? navigator.language).startsWith("de") ? "de" : "en";
 
 /**
  * Picks the texts of the reader's language. The type checker makes sure that German lacks none.
  * @template T
  * @param {T} english
- * @param {NoInfer<T>} german
+ * @param {NoInfer<T extends string ? string : T>} german
  */
 export function translated(english, german) {
-  return language === "de" ? german : english;
+  return language === "de" ? german : /** @type {typeof german} */ (english);
 }
 
 /** Changes to the other language. */

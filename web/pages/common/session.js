@@ -7,14 +7,16 @@ import { Problem, actFor, call } from "./api.js";
 import { useEffect, useState } from "./preact.js";
 import { keep, kept, transact } from "./storage.js";
 
-/** @typedef {{name: string, role: string, environment: string, visit: string | null}} Session */
+/** @typedef {{name: string, handle?: string, role: string, environment: string, visit: string | null, connected?: boolean, ends_at?: string | null}} Session */
 /** @typedef {"granted" | "ended" | "left"} Access `ended`: the server refuses her. `left`: somebody else may hold the phone. */
 
 const SESSION = "/v1/session";
 /** Holds a session from her signing out until the next signing in. Only a server can clear her cookie. */
 const SIGNED_OUT = "signed out";
+/** Holds the last session with a provider, until she signs out or somebody else signs in. */
+const LAST = "last";
 /** The keys that outlive a session. They hold nothing that a server told about a tenant. */
-const LASTING = /^(language|inviter|clock|signed out|\/v1\/settings|unsent .*)$/;
+const LASTING = /^(language|inviter|company|attempt|last|clock|signed out|\/v1\/settings|unsent .*)$/;
 
 /** This tab's person, as the outbox and the copies name their owner. */
 export let person = "";
@@ -33,7 +35,7 @@ addEventListener("storage", ({ key, newValue }) => key === SESSION && newValue =
 
 /** @param {Session | null} session */
 function personOf(session) {
-  return session ? JSON.stringify([session.environment, session.name]) : "";
+  return session ? JSON.stringify([session.environment, session.handle ?? session.name]) : "";
 }
 
 /** @param {Access} now */
@@ -41,6 +43,9 @@ function setAccess(now) {
   access = now;
   changes.dispatchEvent(new Event("change"));
 }
+
+/** True if the last person in this browser came from a provider. */
+export const hasCompany = () => kept(LAST) !== null;
 
 export function useAccess() {
   const [, setSeen] = useState(access);
@@ -69,6 +74,11 @@ export function signedIn(session) {
   localStorage.removeItem(SIGNED_OUT);
   const erased = personOf(kept(SESSION)) !== personOf(session) && erase();
   keep(SESSION, session);
+  localStorage.removeItem(LAST);
+  if (session.connected) {
+    keep(LAST, session);
+    keep("company", session.environment);
+  }
   return erased;
 }
 
@@ -96,11 +106,17 @@ export async function askSession(silenceMs = 20_000) {
 /**
  * Finds this tab's person. Call it once.
  * @param {number} [patienceMs] After this time, or in a dead spot, take the person who was signed in last.
+ * @param {boolean} [isInVisit] If her provider's session has ended, she stays without access. A camera may have reloaded the page.
  */
-export async function openSession(patienceMs) {
+export async function openSession(patienceMs, isInVisit) {
   const silenceMs = kept(SESSION) ? patienceMs : undefined;
   /** @type {Session} */
-  const session = await askSession(silenceMs).catch((problem) => (silenceMs && problem.isTemporary && kept(SESSION)) || Promise.reject(problem));
+  const session = await askSession(silenceMs).catch((problem) => {
+    if (silenceMs && problem.isTemporary && kept(SESSION)) return kept(SESSION);
+    if (!isInVisit || !kept(LAST)) throw problem;
+    setAccess("ended");
+    return kept(LAST);
+  });
   person = personOf(session);
   actFor(session, refused);
   addEventListener("storage", ({ key }) => (key === SESSION || key === SIGNED_OUT) && follow());
@@ -133,7 +149,8 @@ export async function signOut(session) {
   access = "left";
   // This comes first, and so makes room in a full storage.
   const erased = erase();
-  keep(SIGNED_OUT, { environment: session.environment, name: session.name });
+  localStorage.removeItem(LAST);
+  keep(SIGNED_OUT, { environment: session.environment, name: session.handle ?? session.name });
   await erased;
   // The next call of `askSession` tries again.
   await call(SESSION, { method: "DELETE", signal: AbortSignal.timeout(2500) }).catch(() => {});

@@ -1,6 +1,7 @@
 // A table with search, sorting and pages. The server does all three, so the table may be of any length.
 
 import { count } from "./format.js";
+import { translated } from "./language.js";
 import { html, useEffect, useState } from "./preact.js";
 import { Icon, ProblemNotice, useLoad, useSettled } from "./ui.js";
 
@@ -21,7 +22,7 @@ import { Icon, ProblemNotice, useLoad, useSettled } from "./ui.js";
 /**
  * @template Row
  * @typedef {object} Props
- * @property {string} label What the rows are, such as "jobs".
+ * @property {string} label What the rows are, such as "jobs". In German, a plural in the nominative.
  * @property {Column<Row>[]} columns
  * @property {(ask: Ask) => Promise<{rows: Row[], total: number, complete?: boolean}>} load
  * @property {(row: Row) => string} rowKey
@@ -72,27 +73,28 @@ export function Table({ label, columns, load, rowKey, inputs = [], hasSearch = t
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setTyped(event.currentTarget.value);
   const total = value?.total ?? 0;
+  const range = `${count(offset + 1)}–${count(Math.min(offset + limit, total))}`;
 
   return html`<div class="table stack">
     ${(hasSearch || children) &&
     html`<div class="row">
-      ${hasSearch && html`<input type="search" aria-label="Search ${label}" placeholder="Search ${label}" value=${typed} onInput=${type} />`}
+      ${hasSearch && html`<input type="search" aria-label=${translated(`Search ${label}`, `${label} suchen`)} placeholder=${translated(`Search ${label}`, `${label} suchen`)} value=${typed} onInput=${type} />`}
       ${children}
     </div>`}
     <${ProblemNotice} problem=${problem} />
-    <div class="scroll" tabindex="0" role="group" aria-label="Table of ${label}">
+    <div class="scroll" tabindex="0" role="group" aria-label=${translated(`Table of ${label}`, `Tabelle: ${label}`)}>
       <table class=${columns.some((column) => column.width) ? "fixed" : ""} aria-label=${label} aria-busy=${!value && !problem}>
         <thead><tr>${columns.map(heading)}</tr></thead>
         <tbody>${value?.rows.map((row) => html`<tr key=${rowKey(row)}>${cells(row)}</tr>`)}</tbody>
       </table>
-      ${!value && !problem && html`<div class="skeleton rows" role="status"><span class="for-readers">Loading ${label}</span></div>`}
-      ${value?.total === 0 && html`<p class="empty">${search ? `No ${label} match “${search}”.` : (props.empty ?? `There are no ${label}.`)}</p>`}
+      ${!value && !problem && html`<div class="skeleton rows" role="status"><span class="for-readers">${translated(`Loading ${label}`, `${label} werden geladen`)}</span></div>`}
+      ${value?.total === 0 && html`<p class="empty">${search ? translated(`No ${label} match “${search}”.`, `Keine Treffer für „${search}“.`) : (props.empty ?? translated(`There are no ${label}.`, `Es gibt keine ${label}.`))}</p>`}
     </div>
     <div class="row pager">
-      ${value?.complete === false && html`<small>Only the newest ${label} were searched.</small>`}
-      ${total > 0 && html`<small>${count(offset + 1)}–${count(Math.min(offset + limit, total))} of ${count(total)}</small>`}
-      <button aria-label="Previous page" disabled=${!offset} onClick=${() => turnTo(offset - limit)}><${Icon} name="back" /></button>
-      <button aria-label="Next page" disabled=${offset + limit >= total} onClick=${() => turnTo(offset + limit)}><${Icon} name="next" /></button>
+      ${value?.complete === false && html`<small>${translated(`Only the newest ${label} were searched.`, `Nur die neuesten ${label} wurden durchsucht.`)}</small>`}
+      ${total > 0 && html`<small>${translated(`${range} of ${count(total)}`, `${range} von ${count(total)}`)}</small>`}
+      <button aria-label=${translated("Previous page", "Vorige Seite")} disabled=${!offset} onClick=${() => turnTo(offset - limit)}><${Icon} name="back" /></button>
+      <button aria-label=${translated("Next page", "Nächste Seite")} disabled=${offset + limit >= total} onClick=${() => turnTo(offset + limit)}><${Icon} name="next" /></button>
     </div>
   </div>`;
 }

@@ -1,6 +1,7 @@
 // The parts from which all pages are built.
 
 import { Problem } from "./api.js";
+import { translated } from "./language.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./preact.js";
 
 /** @typedef {import("preact").ComponentChildren} Children */
@@ -84,7 +85,7 @@ export function Icon({ name }) {
  * Stands in for content that is on its way. It looks unlike an empty list.
  * @param {{height?: string, label?: string}} props
  */
-export function Loading({ height, label = "Loading" }) {
+export function Loading({ height, label = translated("Loading", "Lädt") }) {
   return html`<div class="skeleton" role="status" style=${{ height }}><span class="for-readers">${label}</span></div>`;
 }
 
@@ -97,7 +98,7 @@ export function ProblemNotice({ problem }) {
  * A modal dialog that is open for as long as it is rendered. Escape and a click beside it call `onClose`.
  * @param {{title: string, onClose: () => void, isWide?: boolean, closeLabel?: string, children?: Children}} props
  */
-export function Dialog({ title, onClose, isWide, closeLabel = "Close", children }) {
+export function Dialog({ title, onClose, isWide, closeLabel = translated("Close", "Schließen"), children }) {
   const element = useRef(/** @type {HTMLDialogElement | null} */ (null));
   useLayoutEffect(() => {
     const opener = document.activeElement;
@@ -133,7 +134,7 @@ export function Confirm({ title, verb, onConfirm, onClose, children }) {
       <${ProblemNotice} problem=${state.problem} />
       <div class="row">
         <button class="primary" disabled=${state.isBusy}>${verb}</button>
-        <button type="button" onClick=${onClose}>Not now</button>
+        <button type="button" onClick=${onClose}>${translated("Not now", "Jetzt nicht")}</button>
       </div>
     </form>
   <//>`;

@@ -1,14 +1,18 @@
 // What links for one person and for a list share.
 
 import { call, callAll, path } from "../common/api.js";
+import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 
-/** @typedef {{name: string, role: string, revoked: boolean, secrets: {id: string, kind: string, expires_at: string}[]}} Person */
+/** @typedef {{id: string | null, name: string, handle: string, role: string, revoked: boolean, account: string | null, secrets: {id: string, kind: string, expires_at: string, used_at: string | null}[]}} Person */
 /** @typedef {{url: string, qr_svg: string, expires_at: string}} Link */
 
 export const ROLES = ["rep", "reader", "submitter", "operator"];
-const HOURS = { "1 hour": 1, "1 day": 24, "3 days": 72, "7 days": 168, "14 days": 336, "30 days": 720, "90 days": 2160 };
-const TIME = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
+const HOURS = translated(
+  { 1: "1 hour", 24: "1 day", 72: "3 days", 168: "7 days", 336: "14 days", 720: "30 days", 2160: "90 days" },
+  { 1: "1 Stunde", 24: "1 Tag", 72: "3 Tage", 168: "7 Tage", 336: "14 Tage", 720: "30 Tage", 2160: "90 Tage" },
+);
+const TIME = new Intl.DateTimeFormat(translated("en-GB", "de"), { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
 
 /** @returns {Promise<Person[]>} */
 export function allPeople() {
@@ -40,7 +44,7 @@ export async function makeLink(name, role, fields, person) {
   for (const { id } of fields.has("replace") ? unusedLinks(person) : []) {
     await call(path`/v1/tokens/${id}`, { method: "DELETE" }).catch((problem) => problem.status === 404 || Promise.reject(problem));
   }
-  return call(path`/v1/people/${name}/links`, { method: "POST", json: { role, seconds: Number(fields.get("hours")) * 3600 } });
+  return call(path`/v1/people/${person?.id ?? name}/links`, { method: "POST", json: { role, seconds: Number(fields.get("hours")) * 3600 } });
 }
 
 /** @param {{label: string, role?: string}} props */
@@ -53,8 +57,8 @@ export function RoleField({ label, role }) {
 /** @param {{hasUnused: boolean}} props */
 export function Terms({ hasUnused }) {
   return html`<label class="field">
-      <span>Valid for</span>
-      <select name="hours">${Object.entries(HOURS).map(([text, hours]) => html`<option value=${hours} defaultSelected=${text === "7 days"}>${text}</option>`)}</select>
+      <span>${translated("Valid for", "Gültig für")}</span>
+      <select name="hours">${Object.entries(HOURS).map(([hours, text]) => html`<option value=${hours} defaultSelected=${hours === "168"}>${text}</option>`)}</select>
     </label>
-    ${hasUnused && html`<label class="row"><input type="checkbox" name="replace" />End earlier links that are still unused</label>`}`;
+    ${hasUnused && html`<label class="row"><input type="checkbox" name="replace" />${translated("End earlier links that are still unused", "Frühere unbenutzte Links ungültig machen")}</label>`}`;
 }

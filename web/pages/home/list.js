@@ -2,6 +2,7 @@
 
 import { Problem, call, path } from "../common/api.js";
 import { counted } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
 import { Confirm, ProblemNotice } from "../common/ui.js";
 import { RoleField, Terms, allPeople, endOf, makeLink, unusedLinks } from "./links.js";
@@ -22,8 +23,8 @@ export function InviteList({ onClose }) {
     const [file, text] = [/** @type {File} */ (fields.get("file")), String(fields.get("text"))];
     setState({ isBusy: true });
     try {
-      if (file.name && text.trim()) throw new Problem(400, "Give either lines or a file, not both.");
-      const body = file.name ? await file.arrayBuffer().catch(() => Promise.reject(new Problem(400, "The file has changed. Choose it again."))) : text;
+      if (file.name && text.trim()) throw new Problem(400, translated("Give either lines or a file, not both.", "Bitte entweder Zeilen oder eine Datei angeben, nicht beides."));
+      const body = file.name ? await file.arrayBuffer().catch(() => Promise.reject(new Problem(400, translated("The file has changed. Choose it again.", "Die Datei hat sich geändert. Bitte neu wählen.")))) : text;
       const read = await call(path`/v1/imports/people/preview?role=${String(fields.get("role"))}`, { method: "POST", body });
       setState({ preview: { ...read, known: new Map((await allPeople()).map((one) => [one.name, one])) } });
     } catch (error) {
@@ -31,16 +32,19 @@ export function InviteList({ onClose }) {
     }
   }
   return html`<section class="card stack">
-    <h2>Invite a list</h2>
+    <h2>${translated("Invite a list", "Liste einladen")}</h2>
     <form class="stack" hidden=${!!preview} onSubmit=${check}>
       <label class="field">
-        <span>One person a line, typed or pasted from a spreadsheet. An email address and a role may follow, after commas.</span>
+        <span>${translated(
+          "One person a line, typed or pasted from a spreadsheet. An email address and a role may follow, after commas.",
+          "Eine Person pro Zeile, getippt oder aus einer Tabelle eingefügt. E-Mail-Adresse und Rolle können folgen, durch Kommas getrennt.",
+        )}</span>
         <textarea name="text" rows="8" autocapitalize="none" spellcheck=${false}></textarea>
       </label>
-      <label class="field"><span>Or a file: CSV or a workbook</span><input type="file" name="file" /></label>
-      <${RoleField} label="Role, where a line has none" />
+      <label class="field"><span>${translated("Or a file: CSV or a workbook", "Oder eine Datei: CSV oder Arbeitsmappe")}</span><input type="file" name="file" /></label>
+      <${RoleField} label=${translated("Role, where a line has none", "Rolle, wenn die Zeile keine nennt")} />
       <${ProblemNotice} problem=${problem} />
-      <div class="row"><button class="primary" disabled=${isBusy}>Check the list</button><button type="button" onClick=${onClose}>Not now</button></div>
+      <div class="row"><button class="primary" disabled=${isBusy}>${translated("Check the list", "Liste prüfen")}</button><button type="button" onClick=${onClose}>${translated("Not now", "Jetzt nicht")}</button></div>
     </form>
     ${preview && html`<${Invite} preview=${preview} onBack=${() => setState({})} onClose=${onClose} />`}
   </section>`;
@@ -71,7 +75,7 @@ function Invite({ preview: { people, skipped, known }, onBack, onClose }) {
     const failed = [];
     setProblem(undefined);
     for (const [at, one] of left.entries()) {
-      setProgress(`Making link ${at + 1} of ${left.length}`);
+      setProgress(translated(`Making link ${at + 1} of ${left.length}`, `Link ${at + 1} von ${left.length} wird erstellt`));
       try {
         made.push({ ...one, ...(await makeLink(one.name, one.is_new ? one.role : undefined, fields, known.get(one.name))) });
       } catch (error) {
@@ -90,19 +94,19 @@ function Invite({ preview: { people, skipped, known }, onBack, onClose }) {
   const bad = [...skipped, ...refused].sort(byLine);
   return html`${bad.length > 0 &&
     html`<div class="notice warn long" role="alert" tabindex="0">
-      <b>No link for ${counted(bad.length, "line")}</b>
-      <ul>${bad.map(({ line, why }) => html`<li>Line ${line}: ${why}</li>`)}</ul>
+      <b>${translated(`No link for ${counted(bad.length, "line")}`, `Kein Link für ${counted(bad.length, "Zeile", "Zeilen")}`)}</b>
+      <ul>${bad.map(({ line, why }) => html`<li>${translated(`Line ${line}: ${why}`, `Zeile ${line}: ${why}`)}</li>`)}</ul>
     </div>`}
     <${ProblemNotice} problem=${problem} />
     ${progress && html`<p role="status">${progress}</p>`}
     <form class="stack" hidden=${progress !== "" || (hasLinks && !left.length)} onSubmit=${make}>
-      <ul class="long" aria-label="People to invite" tabindex="0">
-        ${!progress && left.map((one) => html`<li><bdi>${one.name}</bdi> <span class="badge">${one.role}</span> ${!one.is_new && html`<small>exists already</small>`}</li>`)}
+      <ul class="long" aria-label=${translated("People to invite", "Einzuladende Personen")} tabindex="0">
+        ${!progress && left.map((one) => html`<li><bdi>${one.name}</bdi> <span class="badge">${one.role}</span> ${!one.is_new && html`<small>${translated("exists already", "gibt es schon")}</small>`}</li>`)}
       </ul>
       <${Terms} hasUnused=${left.some(({ name }) => unusedLinks(known.get(name)).length)} />
       <div class="row">
-        <button class="primary" disabled=${!left.length}>Make ${counted(left.length, "link")}</button>
-        ${!hasLinks && html`<button type="button" onClick=${onBack}>Change the list</button>`}
+        <button class="primary" disabled=${!left.length}>${translated(`Make ${counted(left.length, "link")}`, `${counted(left.length, "Link")} erstellen`)}</button>
+        ${!hasLinks && html`<button type="button" onClick=${onBack}>${translated("Change the list", "Liste ändern")}</button>`}
       </div>
     </form>
     ${links.length > 0 && !progress && html`<${Sheet} links=${links} onClose=${onClose} />`}`;
@@ -118,23 +122,26 @@ function Sheet({ links, onClose }) {
   const rows = links.map((link) => columns.map((column) => `"${link[column].replaceAll('"', '""')}"`));
   // Without the byte-order mark, Excel misreads accents.
   const csv = `\ufeff${[columns, ...rows].map((row) => `${row.join()}\r\n`).join("")}`;
-  return html`<p class="notice good" role="status">${counted(links.length, "link")} made. Print or download now: no link is shown again.</p>
+  return html`<p class="notice good" role="status">${translated(
+    `${counted(links.length, "link")} made. Print or download now: no link is shown again.`,
+    `${counted(links.length, "Link")} erstellt. Bitte jetzt drucken oder herunterladen: Kein Link wird noch einmal angezeigt.`,
+  )}</p>
     <div class="row">
-      <button class="primary" onClick=${() => print()}>Print QR codes</button>
-      <a class="button" download="links.csv" href="data:text/csv;charset=utf-8,${encodeURIComponent(csv)}">Download CSV</a>
-      <button onClick=${() => setClosing(true)}>Done</button>
+      <button class="primary" onClick=${() => print()}>${translated("Print QR codes", "QR-Codes drucken")}</button>
+      <a class="button" download="links.csv" href="data:text/csv;charset=utf-8,${encodeURIComponent(csv)}">${translated("Download CSV", "CSV herunterladen")}</a>
+      <button onClick=${() => setClosing(true)}>${translated("Done", "Fertig")}</button>
     </div>
-    <ul class="qr-sheet" aria-label="QR codes">
+    <ul class="qr-sheet" aria-label=${translated("QR codes", "QR-Codes")}>
       ${links.map(
         (link) => html`<li key=${link.line}>
           <b><bdi>${link.name}</bdi></b>
           <img class="qr" alt="QR" src="data:image/svg+xml,${encodeURIComponent(link.qr_svg)}" />
-          <small>Scan it to sign in to Rebound. It works once, until ${endOf(link)}.</small>
+          <small>${translated(`Scan it to sign in to Rebound. It works once, until ${endOf(link)}.`, `Zum Anmelden bei Rebound scannen. Der Code gilt einmal, bis ${endOf(link)}.`)}</small>
         </li>`,
       )}
     </ul>
     ${isClosing &&
-    html`<${Confirm} title="Have you kept the links?" verb="Yes" onConfirm=${async () => onClose()} onClose=${() => setClosing(false)}>
-      <p>They stay valid, but are not shown again.</p>
+    html`<${Confirm} title=${translated("Have you kept the links?", "Sind die Links gesichert?")} verb=${translated("Yes", "Ja")} onConfirm=${async () => onClose()} onClose=${() => setClosing(false)}>
+      <p>${translated("They stay valid, but are not shown again.", "Sie bleiben gültig, werden aber nicht noch einmal angezeigt.")}</p>
     <//>`}`;
 }

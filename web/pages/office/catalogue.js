@@ -2,6 +2,7 @@
 
 import { call, path, withPerson } from "../common/api.js";
 import { count } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { Import } from "./import.js";
@@ -19,10 +20,10 @@ function loadNewest() {
   return call("/v1/catalogues/newest").catch((problem) => (problem.status === 404 ? null : Promise.reject(problem)));
 }
 
-/** @param {{canChange: boolean}} props */
-export function Catalogue({ canChange }) {
+/** @param {{address: import("./address.js").Values, canChange: boolean}} props */
+export function Catalogue({ address, canChange }) {
   const { value: newest, problem, reload } = useLoad(loadNewest, []);
-  const [isImporting, setImporting] = useState(false);
+  const [isImporting, setImporting] = useState(canChange && "upload" in address);
   const [isSaved, setSaved] = useState(false);
   function open() {
     setSaved(false);
@@ -35,21 +36,27 @@ export function Catalogue({ canChange }) {
   }
   return html`<header class="head">
       <div>
-        <h1>Catalogue</h1>
+        <h1>${translated("Catalogue", "Katalog")}</h1>
         <p class="quiet">
-          What you want on the shelves.
-          ${newest && html` Revision ${newest.revision} of ${dayName(newest.at)}${newest.by && html`, by <bdi>${newest.by}</bdi>`}.`}
+          ${translated("What you want on the shelves.", "Was in den Regalen stehen soll.")}
+          ${newest && translated(
+            html` Revision ${newest.revision} of ${dayName(newest.at)}${newest.by && html`, by <bdi>${newest.by}</bdi>`}.`,
+            html` Version ${newest.revision} vom ${dayName(newest.at)}${newest.by && html`, von <bdi>${newest.by}</bdi>`}.`,
+          )}
         </p>
       </div>
-      ${canChange ? html`<button class="primary" onClick=${open}>Upload files</button>` : html`<small>Only operators can change it.</small>`}
+      ${canChange ? html`<button class="primary" onClick=${open}>${translated("Upload files", "Dateien hochladen")}</button>` : html`<small>${translated("Only operators can change it.", "Zum Ändern ist die Rolle operator nötig.")}</small>`}
     </header>
     <${ProblemNotice} problem=${problem} />
-    ${isSaved && html`<p class="notice good" role="status">The catalogue is saved. New reports use it from now on.</p>`}
+    ${isSaved && html`<p class="notice good" role="status">${translated("The catalogue is saved. New reports use it from now on.", "Der Katalog ist gespeichert. Er gilt ab jetzt für neue Berichte.")} ${"upload" in address && html`<a href="/">${translated("Back to the first steps", "Zurück zu den ersten Schritten")}</a>`}</p>`}
     ${newest === undefined && !problem && html`<${Loading} height="24rem" />`}
     ${newest === null &&
     html`<div class="card empty stack">
-      <h2>There is no catalogue yet</h2>
-      <p>Begin with your lists of products and stores, as you have them in Excel or CSV. You see what will change before anything is saved.</p>
+      <h2>${translated("There is no catalogue yet", "Es gibt noch keinen Katalog")}</h2>
+      <p>${translated(
+        "Begin with your lists of products and stores, as you have them in Excel or CSV. You see what will change before anything is saved.",
+        "Für den Anfang genügen die Produkt- und Marktlisten, wie sie in Excel oder CSV vorliegen. Vor dem Speichern ist zu sehen, was sich ändert.",
+      )}</p>
     </div>`}
     ${newest && html`<${Lists} newest=${newest} /><${Products} key=${newest.revision} />`}
     ${isImporting && html`<${Import} onClose=${() => setImporting(false)} onImported=${imported} />`}`;
@@ -65,7 +72,7 @@ function Lists({ newest }) {
       return html`<li class="card tile">
         <h2>${title}</h2>
         <p class="headline"><b class="value">${count(newest[field])}</b></p>
-        ${newest[field] > 0 && newest.files.includes(file) && html`<a class="basis" href=${withPerson(url)} download=${file} aria-label="Download ${title}">Download</a>`}
+        ${newest[field] > 0 && newest.files.includes(file) && html`<a class="basis" href=${withPerson(url)} download=${file} aria-label=${translated(`Download ${title}`, `${title} herunterladen`)}>${translated("Download", "Herunterladen")}</a>`}
       </li>`;
     })}
   </ul>`;
@@ -75,20 +82,20 @@ function Products() {
   const { box, page, problem, empty, isFirst, turn } = useProducts(PAGE);
   return html`<section class="card stack">
     <div class="row spread">
-      <h2>Products</h2>
+      <h2>${translated("Products", "Produkte")}</h2>
       <div class="row pager">
         ${box}
-        <button aria-label="Previous page" disabled=${isFirst} onClick=${() => turn(-1)}><${Icon} name="back" /></button>
-        <button aria-label="Next page" disabled=${!page?.next} onClick=${() => turn(1)}><${Icon} name="next" /></button>
+        <button aria-label=${translated("Previous page", "Vorige Seite")} disabled=${isFirst} onClick=${() => turn(-1)}><${Icon} name="back" /></button>
+        <button aria-label=${translated("Next page", "Nächste Seite")} disabled=${!page?.next} onClick=${() => turn(1)}><${Icon} name="next" /></button>
       </div>
     </div>
     <${ProblemNotice} problem=${problem} />
     ${!page && !problem && html`<${Loading} height="16rem" />`}
     ${page?.products.length === 0 && html`<p class="empty">${empty}</p>`}
-    <ul class="shelf" aria-label="Products">
+    <ul class="shelf" aria-label=${translated("Products", "Produkte")}>
       ${page?.products.map(
         (product) =>
-          html`<li key=${product.sku}><${ProductFace} product=${product} />${!product.own && html`<span class="badge">Competitor</span>`}</li>`,
+          html`<li key=${product.sku}><${ProductFace} product=${product} />${!product.own && html`<span class="badge">${translated("Competitor", "Wettbewerber")}</span>`}</li>`,
       )}
     </ul>
   </section>`;

@@ -2,6 +2,7 @@
 
 import { call, path } from "../common/api.js";
 import { count } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../common/preact.js";
 import { Dialog, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { forgetAnswers } from "./insight.js";
@@ -75,7 +76,9 @@ export function Draws({ period, day, category, onDone }) {
     /** @param {KeyboardEvent} event */
     function press(event) {
       if (event.repeat || event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog")) return;
-      const button = [...(keys.current?.querySelectorAll("button") ?? [])].find((one) => one.getAttribute("aria-keyshortcuts") === event.key.toUpperCase());
+      // On a Cyrillic or Greek layout, or for digits on a French one, the place of the key counts.
+      const key = /^[a-z0-9]$/i.test(event.key) ? event.key.toUpperCase() : event.code.replace(/^(Key|Digit)/, "");
+      const button = [...(keys.current?.querySelectorAll("button") ?? [])].find((one) => one.getAttribute("aria-keyshortcuts") === key);
       if (button) event.preventDefault();
       button?.click();
     }
@@ -85,17 +88,20 @@ export function Draws({ period, day, category, onDone }) {
   const coming = ahead.slice(1, RESERVE).flatMap(({ crops, counted, candidates }) => [...crops, ...[counted, ...candidates].flatMap((one) => one.pictures.slice(0, 1))]);
   return html`<section class="stack" ref=${keys}>
     <header class="row spread">
-      <div><h1>Review</h1><small role="status">${count(at)} answered${isSaving ? ", saving…" : ""}</small></div>
+      <div><h1>${translated("Review", "Stichprobe")}</h1><small role="status">${translated(`${count(at)} answered${isSaving ? ", saving…" : ""}`, `${count(at)} beantwortet${isSaving ? ", wird gespeichert…" : ""}`)}</small></div>
       <div class="row">
-        <${Key} name="U" disabled=${!at} onClick=${() => answer()}>Undo<//>
-        <button disabled=${isSaving} onClick=${onDone}>Results</button>
+        <${Key} name="U" disabled=${!at} onClick=${() => answer()}>${translated("Undo", "Rückgängig")}<//>
+        <button disabled=${isSaving} onClick=${onDone}>${translated("Results", "Ergebnisse")}</button>
       </div>
     </header>
     <${ProblemNotice} problem=${refusal ?? problem} />
-    ${refusal && !refusal.isTemporary && html`<div><button onClick=${skip}>Go on without this answer</button></div>`}
+    ${refusal && !refusal.isTemporary && html`<div><button onClick=${skip}>${translated("Go on without this answer", "Ohne diese Antwort weiter")}</button></div>`}
     ${draw && !refusal && html`<${Question} draw=${draw} onAnswer=${answer} />`}
     ${!draw && !problem && hasMore && html`<${Loading} height="22rem" />`}
-    ${!draw && !hasMore && html`<p class="card empty">No pack is left in this ${period}. Packs come from uploaded photos, and stay for 45 days.</p>`}
+    ${!draw && !hasMore && html`<p class="card empty">${translated(
+      `No pack is left in this ${period}. Packs come from uploaded photos, and stay for 45 days.`,
+      "In diesem Zeitraum ist keine Packung mehr übrig. Packungen stammen aus hochgeladenen Fotos und bleiben 45 Tage.",
+    )}</p>`}
     <div hidden>${[...new Set(coming)].map((digest) => html`<img key=${digest} alt="" src=${pictureOf(digest)} />`)}</div>
   </section>`;
 }
@@ -114,26 +120,26 @@ function Question({ draw: { id, subject, crops, counted, candidates }, onAnswer 
     setSearching(false);
     onAnswer(reply);
   };
-  const title = crops.length > 1 ? "Is one of these the product?" : sku ? "Is this the product?" : "What is this?";
+  const title = crops.length > 1 ? translated("Is one of these the product?", "Ist das Produkt dabei?") : sku ? translated("Is this the product?", "Ist es dieses Produkt?") : translated("What is this?", "Was ist das?");
   return html`<div class="card stack" data-draw=${id}>
     <h2>${title}</h2>
     <div class="draw">
-      <div class="crops" key=${id}>${crops.map((digest) => html`<img alt="The pack on the shelf" src=${pictureOf(digest)} />`)}</div>
+      <div class="crops" key=${id}>${crops.map((digest) => html`<img alt=${translated("The pack on the shelf", "Die Packung im Regal")} src=${pictureOf(digest)} />`)}</div>
       <div class="counted" key="name ${id}">
-        ${sku ? html`<${ProductFace} product=${counted} />` : html`<small class="shot none">No product</small><b><bdi>${brand || "Not recognised"}</bdi></b>`}
+        ${sku ? html`<${ProductFace} isLarge product=${counted} />` : html`<small class="shot none">${translated("No product", "Kein Produkt")}</small><b><bdi>${brand || translated("Not recognised", "Nicht erkannt")}</bdi></b>`}
       </div>
       <div class="verdicts">
-        <${Key} name="Y" class="primary" disabled=${!sku} onClick=${say({ verdict: "product", sku })}>Yes<//>
+        <${Key} name="Y" class="primary" disabled=${!sku} onClick=${say({ verdict: "product", sku })}>${translated("Yes", "Ja")}<//>
         ${subject === "finding"
-          ? html`<${Key} name="N" onClick=${say({ verdict: "absent" })}>No<//>`
-          : html`<${Key} name="N" onClick=${() => setSearching(true)}>Another one…<//>`}
-        <${Key} name="T" onClick=${say({ verdict: "cannot-tell" })}>Cannot tell<//>
+          ? html`<${Key} name="N" onClick=${say({ verdict: "absent" })}>${translated("No", "Nein")}<//>`
+          : html`<${Key} name="N" onClick=${() => setSearching(true)}>${translated("Another one…", "Ein anderes…")}<//>`}
+        <${Key} name="T" onClick=${say({ verdict: "cannot-tell" })}>${translated("Cannot tell", "Nicht erkennbar")}<//>
         ${subject === "facing" &&
-        html`<${Key} name="C" onClick=${say({ verdict: "not-in-catalogue" })}>Brand not in our catalogue<//>
-          <${Key} name="X" onClick=${say({ verdict: "not-a-pack" })}>Not a pack<//>
-          ${brand && html`<${Key} name="B" onClick=${say({ verdict: "brand", brand })}><bdi>Unlisted product of ${brand}</bdi><//>`}`}
+        html`<${Key} name="C" onClick=${say({ verdict: "not-in-catalogue" })}>${translated("Brand not in our catalogue", "Marke nicht im Katalog")}<//>
+          <${Key} name="X" onClick=${say({ verdict: "not-a-pack" })}>${translated("Not a pack", "Keine Packung")}<//>
+          ${brand && html`<${Key} name="B" onClick=${say({ verdict: "brand", brand })}><bdi>${translated(`Unlisted product of ${brand}`, `Produkt von ${brand}, nicht im Katalog`)}</bdi><//>`}`}
         <div class="likeliest">
-          ${candidates.map((one, at) => html`<${Key} key=${one.sku} name=${String(at + 1)} onClick=${say({ verdict: "product", sku: one.sku })}><${ProductFace} product=${one} /><//>`)}
+          ${candidates.map((one, at) => html`<${Key} key=${one.sku} name=${String(at + 1)} onClick=${say({ verdict: "product", sku: one.sku })}><${ProductFace} isLarge product=${one} /><//>`)}
         </div>
       </div>
     </div>
@@ -147,13 +153,13 @@ function Search({ say, onClose }) {
   const field = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => field.current?.querySelector("input")?.focus(), []);
   const brands = new Set(page?.products.flatMap(({ brand }) => brand || []));
-  return html`<${Dialog} title="Which product is this?" onClose=${onClose}>
+  return html`<${Dialog} title=${translated("Which product is this?", "Welches Produkt ist das?")} onClose=${onClose}>
     <div class="stack" ref=${field}>${box}</div>
     <${ProblemNotice} problem=${problem} />
     ${page?.products.length === 0 && html`<p class="empty">${empty}</p>`}
     <div class="likeliest">
       ${page?.products.map((one) => html`<button key=${one.sku} onClick=${say({ verdict: "product", sku: one.sku })}><${ProductFace} product=${one} /></button>`)}
     </div>
-    <div class="row">${[...brands].map((brand) => html`<button onClick=${say({ verdict: "brand", brand })}><bdi>Unlisted product of ${brand}</bdi></button>`)}</div>
+    <div class="row">${[...brands].map((brand) => html`<button onClick=${say({ verdict: "brand", brand })}><bdi>${translated(`Unlisted product of ${brand}`, `Produkt von ${brand}, nicht im Katalog`)}</bdi></button>`)}</div>
   <//>`;
 }

@@ -1,16 +1,17 @@
 // Shows a figure: its value, its denominator, its change, and the link to its visits.
 
 import { count, counted, finePercent, format, percent } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { encode, link } from "./address.js";
-import { FIGURES, SCENES, TASKS } from "./words.js";
+import { FIGURES, SCENES, TASKS, UNITS } from "./words.js";
 
 /** @import { Figure, Question, Row } from "./insight.js" */
 /** @typedef {{question: Question, row: Row, name: string}} Props `name` is that of the figure. */
 
 /** A lower coverage is shown. Chance moves it by a few points. */
 const COVERAGE_FULL = 0.9;
-const TWO_PLACES = new Intl.NumberFormat("en-US", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
+const TWO_PLACES = new Intl.NumberFormat(translated("en-US", "de"), { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 
 /**
  * How to show a figure's values, and those on a chart's axis.
@@ -33,7 +34,7 @@ export function formatsOf(name, currency = "") {
  */
 export function nameOf({ key, names }, dimension) {
   const value = key[dimension];
-  return names[dimension] || (dimension === "task" && TASKS[value]) || (dimension === "scene" && SCENES[value]) || value || (dimension === "material" ? "Any display" : "Not known");
+  return names[dimension] || (dimension === "task" && TASKS[value]) || (dimension === "scene" && SCENES[value]) || value || (dimension === "material" ? translated("Any display", "Beliebiges Display") : translated("Not known", "Unbekannt"));
 }
 
 /**
@@ -65,7 +66,7 @@ export function weightOf(row, name) {
  */
 export function figureTitle(name, about) {
   if (name !== "share" || (about.brand ?? about.product) !== undefined) return FIGURES[name].title;
-  return about.own === "false" ? "Share of others" : "Our share";
+  return about.own === "false" ? translated("Share of others", "Anteil der anderen") : translated("Our share", "Unser Anteil");
 }
 
 /**
@@ -75,14 +76,17 @@ export function figureTitle(name, about) {
  */
 function basisOf({ question, row, name }, { count: part, of, open = 0, on_word = 0 }) {
   const about = { ...question.filters, ...row.key };
-  const countsStores = FIGURES[name].unit[0] === "check" && about.product !== undefined && about.store === undefined;
-  const [one, several] = countsStores && question.view !== "repeated" ? ["store", "stores"] : FIGURES[name].unit;
+  const countsStores = FIGURES[name].unit === UNITS.check && about.product !== undefined && about.store === undefined;
+  const [one, several] = countsStores && question.view !== "repeated" ? UNITS.store : FIGURES[name].unit;
   const all = `${count(of)} ${of === 1 ? one : several}`;
-  if (!open && !on_word) return `${part === undefined ? "from" : `${count(part)} of`} ${all}`;
-  const [good, unknown] = FIGURES[name].words ?? ["found", "open"];
-  const known = part === undefined ? `${count(of - open)} scored` : FIGURES[name].better < 0 ? `${count(part - open)} missing` : `${count(part - on_word)} ${good}`;
-  const said = `${count(on_word)} ${part === undefined ? "partly " : FIGURES[name].better < 0 ? "there " : ""}on the rep’s word`;
-  return [known, on_word && said, open && `${count(open)} ${unknown}`, `of ${all}`].filter(Boolean).join(", ");
+  if (!open && !on_word) return part === undefined ? translated(`from ${all}`, `aus ${all}`) : translated(`${count(part)} of ${all}`, `${count(part)} von ${all}`);
+  const [good, unknown] = FIGURES[name].words ?? translated(["found", "open"], ["gefunden", "offen"]);
+  const known = part === undefined ? translated(`${count(of - open)} scored`, `${count(of - open)} bewertet`) : FIGURES[name].better < 0 ? translated(`${count(part - open)} missing`, `${count(part - open)} fehlend`) : `${count(part - on_word)} ${good}`;
+  const said = translated(
+    `${count(on_word)} ${part === undefined ? "partly " : FIGURES[name].better < 0 ? "there " : ""}on the rep’s word`,
+    `${count(on_word)} ${part === undefined ? "teils ohne Foto" : FIGURES[name].better < 0 ? "ohne Foto als vorhanden" : "ohne Foto"} bestätigt`,
+  );
+  return [known, on_word && said, open && `${count(open)} ${unknown}`, translated(`of ${all}`, `von ${all}`)].filter(Boolean).join(", ");
 }
 
 /**
@@ -102,7 +106,7 @@ export function Basis(props) {
   if (!figure) return null;
   const text = basisOf(props, figure);
   if ("visit" in props.row.key) return html`<small class="basis">${text}</small>`;
-  return html`<a class="basis" href=${link(visitsOf(props))} title="Show the visits">${text}</a>`;
+  return html`<a class="basis" href=${link(visitsOf(props))} title=${translated("Show the visits", "Besuche anzeigen")}>${text}</a>`;
 }
 
 /**
@@ -115,7 +119,7 @@ export function Value({ row, name }) {
   const { value, target = 0, open } = figure;
   // A share that misses its target is never rounded up to it.
   const shown = value < target ? Math.max(0, Math.min(value, target - 0.001)) : value;
-  const bound = open ? html`<small>${FIGURES[name].better < 0 ? "at most" : "at least"} </small>` : null;
+  const bound = open ? html`<small>${FIGURES[name].better < 0 ? translated("at most", "höchstens") : translated("at least", "mindestens")} </small>` : null;
   return html`<span>${bound}<b class="value">${formatsOf(name, row.key.currency).format(shown)}</b></span>`;
 }
 
@@ -129,13 +133,13 @@ export function Change({ question, row, name }) {
   const { change, before } = compared;
   const { isPrice, better } = FIGURES[name];
   const size = (Math.abs(isPrice && before ? change / before : change) * 100).toFixed(1);
-  if (!Number(size)) return html`<span class="badge change">no change</span>`;
+  if (!Number(size)) return html`<span class="badge change">${translated("no change", "unverändert")}</span>`;
   const about = { ...question.filters, ...row.key };
   // A row does not say whose brand it is, so its gain is neither good nor bad.
   const isOurs = !["share", "presence"].includes(name) || about.own === "true" || (about.own ?? about.brand ?? about.product) === undefined;
   const tone = !better || !isOurs ? "info" : change * better < 0 ? "bad" : "good";
-  return html`<span class="badge change ${tone}" title="Against the ${question.period} before, in the same stores">
-    ${change > 0 ? "+" : "−"}${size}${isPrice ? "%" : " pts"}
+  return html`<span class="badge change ${tone}" title=${translated(`Against the ${question.period} before, in the same stores`, `Gegenüber ${question.period === "week" ? "der Vorwoche" : "dem Vormonat"}, in denselben Märkten`)}>
+    ${change > 0 ? "+" : "−"}${translated(`${size}${isPrice ? "%" : " pts"}`, `${size.replace(".", ",")} ${isPrice ? "%" : "Pp."}`)}
   </span>`;
 }
 
@@ -143,13 +147,13 @@ export function Change({ question, row, name }) {
  * What the review of a random sample says about a figure.
  * @param {{figure?: Figure, name?: string, label?: string}} props
  */
-export function Reviewed({ figure, name = "", label = figure?.open ? `Corrected: ${name.startsWith("out_of_stock") ? "at most" : "at least"}` : "Corrected" }) {
+export function Reviewed({ figure, name = "", label = figure?.open ? (name.startsWith("out_of_stock") ? translated("Corrected: at most", "Korrigiert: höchstens") : translated("Corrected: at least", "Korrigiert: mindestens")) : translated("Corrected", "Korrigiert") }) {
   if (!figure?.review) return null;
   const { status, answers, unclear, value, low, high, coverage = 1 } = figure.review;
-  if (status === "unchecked") return html`<small class="reviewed" title="No review has corrected this figure for mistakes of recognition">Unchecked</small>`;
-  const notes = [counted(answers, "answer"), unclear && `${count(unclear)} “cannot tell”`, coverage < COVERAGE_FULL && `covers about ${percent(coverage)} of the period`];
+  if (status === "unchecked") return html`<small class="reviewed" title=${translated("No review has corrected this figure for mistakes of recognition", "Keine Stichprobe hat diese Kennzahl um Fehler der Erkennung korrigiert")}>${translated("Not reviewed", "Ohne Stichprobe")}</small>`;
+  const notes = [translated(counted(answers, "answer"), counted(answers, "Antwort", "Antworten")), unclear && translated(`${count(unclear)} “cannot tell”`, `${count(unclear)} „nicht erkennbar“`), coverage < COVERAGE_FULL && translated(`covers about ${percent(coverage)} of the period`, `deckt etwa ${percent(coverage)} des Zeitraums ab`)];
   return html`<small class="reviewed">
-    <span>${value === undefined ? "Too few answers" : html`${label} <b>${finePercent(value)}</b> <span title="90% interval">(${finePercent(low)} to ${finePercent(high)})</span>`}</span>
+    <span>${value === undefined ? translated("Too few answers", "Zu wenige Antworten") : html`${label} <b>${finePercent(value)}</b> <span title=${translated("90% interval", "90-%-Intervall")}>${translated(`(${finePercent(low)} to ${finePercent(high)})`, `(${finePercent(low)} bis ${finePercent(high)})`)}</span>`}</span>
     <span>${notes.filter(Boolean).join(", ")}</span>
   </small>`;
 }
@@ -164,8 +168,8 @@ export function Headline(props) {
   return html`<p class="headline"><${Value} ...${props} /> <${Change} ...${props} /></p>
     <p class="footing">
       <${Basis} ...${props} />
-      ${figure?.target !== undefined && html`<small>target ${finePercent(figure.target)}</small>`}
-      ${unchecked > 0 && html`<small>${count(unchecked)} not checked</small>`}
+      ${figure?.target !== undefined && html`<small>${translated(`target ${finePercent(figure.target)}`, `Ziel ${finePercent(figure.target)}`)}</small>`}
+      ${unchecked > 0 && html`<small>${translated(`${count(unchecked)} not checked`, `${count(unchecked)} nicht geprüft`)}</small>`}
     </p>
     <${Reviewed} figure=${figure} name=${props.name} />`;
 }
@@ -188,6 +192,6 @@ export function Bar({ figure }) {
 export function InventedNotice({ answers }) {
   return (
     answers.some((answer) => answer.invented) &&
-    html`<p class="notice warn invented">These figures include invented visits, made for a demonstration.</p>`
+    html`<p class="notice warn invented">${translated("These figures include invented visits, made for a demonstration.", "Diese Kennzahlen enthalten Besuche, die für eine Vorführung erfunden wurden.")}</p>`
   );
 }

@@ -1,6 +1,7 @@
 // The controls above a view: the period and the filters.
 
 import { count } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
 import { Dialog, Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { go, link } from "./address.js";
@@ -50,11 +51,11 @@ export function PeriodPicker({ question: { period, to }, newest }) {
     go({ at: first >= newest ? undefined : lastDay(period, first), cursor: undefined });
   }
   return html`<div class="row periods">
-    <${Segments} label="Period" name="period" chosen=${period} choices=${[["week", "Week"], ["month", "Month"]]} />
+    <${Segments} label=${translated("Period", "Zeitraum")} name="period" chosen=${period} choices=${[["week", translated("Week", "Woche")], ["month", translated("Month", "Monat")]]} />
     <div class="stepper">
-      <button aria-label="Previous ${period}" onClick=${() => step(-1)}><${Icon} name="back" /></button>
+      <button aria-label=${translated(`Previous ${period}`, period === "week" ? "Vorige Woche" : "Voriger Monat")} onClick=${() => step(-1)}><${Icon} name="back" /></button>
       <b aria-live="polite">${periodName(period, to)}</b>
-      <button aria-label="Next ${period}" aria-disabled=${isNewest} onClick=${() => isNewest || step(1)}><${Icon} name="next" /></button>
+      <button aria-label=${translated(`Next ${period}`, period === "week" ? "Nächste Woche" : "Nächster Monat")} aria-disabled=${isNewest} onClick=${() => isNewest || step(1)}><${Icon} name="next" /></button>
     </div>
   </div>`;
 }
@@ -63,10 +64,10 @@ export function PeriodPicker({ question: { period, to }, newest }) {
 export function Filters({ question }) {
   const names = filtersOf(question.view);
   const dimensions = names.filter((name) => name in DIMENSIONS);
-  const owners = [[undefined, "All"], ["true", "Ours"], ["false", "Others"]];
-  return html`<div class="row filters" role="group" aria-label="Filters">
+  const owners = [[undefined, translated("All", "Alle")], ["true", translated("Ours", "Eigene")], ["false", translated("Others", "Fremde")]];
+  return html`<div class="row filters" role="group" aria-label=${translated("Filters", "Filter")}>
     ${dimensions.map((dimension) => html`<${Filter} key=${dimension} question=${question} dimension=${dimension} />`)}
-    ${names.includes("own") && html`<${Segments} label="Whose products" name="own" chosen=${question.filters.own} choices=${owners} />`}
+    ${names.includes("own") && html`<${Segments} label=${translated("Whose products", "Wessen Produkte")} name="own" chosen=${question.filters.own} choices=${owners} />`}
   </div>`;
 }
 
@@ -98,7 +99,7 @@ function Filter({ question, dimension }) {
       <button aria-haspopup="dialog" onClick=${() => setOpen(true)}>
         ${name ? html`<span>${title}: <bdi>${name}</bdi></span>` : html`${title}<${Icon} name="next" />`}
       </button>
-      ${name && html`<button aria-label="Remove the filter ${title}" onClick=${() => go({ [dimension]: undefined })}><${Icon} name="close" /></button>`}
+      ${name && html`<button aria-label=${translated(`Remove the filter ${title}`, `Filter ${title} entfernen`)} onClick=${() => go({ [dimension]: undefined })}><${Icon} name="close" /></button>`}
     </span>
     ${isOpen && html`<${Choices} question=${question} dimension=${dimension} onClose=${() => setOpen(false)} />`}`;
 }
@@ -118,16 +119,16 @@ function Choices({ question, dimension, onClose }) {
   }
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setSearch(event.currentTarget.value);
-  return html`<${Dialog} title="Choose a ${title.toLowerCase()}" onClose=${onClose}>
-    <input type="search" autofocus aria-label="Search" placeholder="Search" value=${search} onInput=${type} />
+  return html`<${Dialog} title=${translated(`Choose a ${title.toLowerCase()}`, `${title} wählen`)} onClose=${onClose}>
+    <input type="search" autofocus aria-label=${translated("Search", "Suchen")} placeholder=${translated("Search", "Suchen")} value=${search} onInput=${type} />
     <${ProblemNotice} problem=${problem} />
     ${!value && !problem && html`<${Loading} height="16rem" />`}
-    ${value?.total === 0 && html`<p class="empty">No ${title.toLowerCase()} matches.</p>`}
+    ${value?.total === 0 && html`<p class="empty">${translated(`No ${title.toLowerCase()} matches.`, "Keine Treffer.")}</p>`}
     <ul class="options">
       ${value?.rows.map(
         (row) => html`<li><button onClick=${() => choose(row.key[dimension])}><${Name} row=${row} dimension=${dimension} /></button></li>`,
       )}
     </ul>
-    ${value && value.total > CHOICES_MAX && html`<small>${count(value.total - CHOICES_MAX)} more. Search to find them.</small>`}
+    ${value && value.total > CHOICES_MAX && html`<small>${translated(`${count(value.total - CHOICES_MAX)} more. Search to find them.`, `Noch ${count(value.total - CHOICES_MAX)}. Bitte die Suche verwenden.`)}</small>`}
   <//>`;
 }

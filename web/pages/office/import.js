@@ -2,6 +2,7 @@
 
 import { Problem, call, query } from "../common/api.js";
 import { counted } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useRef, useState } from "../common/preact.js";
 import { Dialog, Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { Preview } from "./preview.js";
@@ -28,10 +29,13 @@ async function withFiles(files, chosen) {
   /** @type {Files} */
   const all = new Map([...files, ...added]);
   if ([...all.values()].reduce((bytes, file) => bytes + file.size, 0) > MEBIBYTES_MAX << 20) {
-    throw new Problem(413, `The files may have ${MEBIBYTES_MAX} MB together. Upload them in several rounds.`);
+    throw new Problem(413, translated(
+      `The files may have ${MEBIBYTES_MAX} MB together. Upload them in several rounds.`,
+      `Die Dateien dürfen zusammen ${MEBIBYTES_MAX} MB groß sein. Bitte in mehreren Schritten hochladen.`,
+    ));
   }
   const copies = [...added].map(async ([name, file]) => {
-    const refuse = () => Promise.reject(new Problem(400, `${name} cannot be read. For a folder, use “Choose a folder”.`));
+    const refuse = () => Promise.reject(new Problem(400, translated(`${name} cannot be read. For a folder, use “Choose a folder”.`, `${name} lässt sich nicht lesen. Für einen Ordner bitte „Ordner wählen“ verwenden.`)));
     all.set(name, new Blob([await file.arrayBuffer().catch(refuse)]));
   });
   await Promise.all(copies);
@@ -88,32 +92,38 @@ export function Import({ onClose, onImported }) {
     send(url, files).then(onImported, (error) => {
       const problem = Problem.from(error);
       if (problem.status !== 409) return setState({ problem });
-      setState({ problem: new Problem(409, "Somebody has changed the catalogue meanwhile, so nothing was saved. This is the new preview.") });
+      setState({ problem: new Problem(409, translated(
+        "Somebody has changed the catalogue meanwhile, so nothing was saved. This is the new preview.",
+        "Jemand hat den Katalog inzwischen geändert, deshalb wurde nichts gespeichert. Das ist die neue Vorschau.",
+      )) });
       return preview.reload();
     });
   }
 
   // A temporary problem stays in sight while it is tried again.
   const refusal = isCopying || (preview.isLoading && !preview.problem?.isTemporary) ? undefined : preview.problem;
-  const dropped = outcome?.changes.filter((one) => one.drops_most).map((one) => LISTS[one.list].toLowerCase()) ?? [];
-  return html`<${Dialog} title="Upload files" isWide onClose=${onClose}>
+  const dropped = outcome?.changes.filter((one) => one.drops_most).map((one) => LISTS[one.list]) ?? [];
+  return html`<${Dialog} title=${translated("Upload files", "Dateien hochladen")} isWide onClose=${onClose}>
     <fieldset class="stack" disabled=${state.isBusy}>
       <${Chooser} onAdd=${add} />
       <${Chosen} files=${files} onChange=${change} />
       ${files.size > 0 && html`<${Options} options=${options} onChange=${setOptions} />`}
     </fieldset>
     ${refusal && html`<p class="notice bad" role="alert">${sentence(refusal.message)}</p>`}
-    ${(isCopying || files.size > 0) && !outcome && !refusal && html`<${Loading} height="10rem" label="Reading the files" />`}
+    ${(isCopying || files.size > 0) && !outcome && !refusal && html`<${Loading} height="10rem" label=${translated("Reading the files", "Die Dateien werden gelesen")} />`}
     ${outcome && html`<${Preview} outcome=${outcome} />`}
     <${ProblemNotice} problem=${state.problem} />
     ${outcome?.has_changes &&
     html`<form class="stack confirm" onSubmit=${confirm}>
       ${outcome.bad_row_count > 0 &&
-      html`<label><input type="checkbox" required /> Leave out ${counted(outcome.bad_row_count, "row")} with errors, and save the rest</label>`}
-      ${dropped.length > 0 && html`<label><input type="checkbox" required /> Yes, remove more than half of the ${dropped.join(" and the ")}</label>`}
+      html`<label><input type="checkbox" required /> ${translated(
+        `Leave out ${counted(outcome.bad_row_count, "row")} with errors, and save the rest`,
+        `${counted(outcome.bad_row_count, "Zeile", "Zeilen")} mit Fehlern weglassen und den Rest speichern`,
+      )}</label>`}
+      ${dropped.length > 0 && html`<label><input type="checkbox" required /> ${translated(`Yes, remove more than half of the ${dropped.join(" and the ").toLowerCase()}`, `Ja, mehr als die Hälfte der ${dropped.join(" und der ")} entfernen`)}</label>`}
       <div class="row">
-        <button class="primary" disabled=${state.isBusy}>${state.isBusy ? "Saving…" : "Save these changes"}</button>
-        <small>Nothing is saved before you confirm.</small>
+        <button class="primary" disabled=${state.isBusy}>${state.isBusy ? translated("Saving…", "Wird gespeichert…") : translated("Save these changes", "Änderungen speichern")}</button>
+        <small>${translated("Nothing is saved before you confirm.", "Vor der Bestätigung wird nichts gespeichert.")}</small>
       </div>
     </form>`}
   <//>`;
@@ -133,12 +143,18 @@ function Chooser({ onAdd }) {
     onAdd([...(event.dataTransfer?.files ?? [])]);
   }
   return html`<div class="drop stack" onDragOver=${(/** @type {DragEvent} */ event) => event.preventDefault()} onDrop=${drop}>
-    <p>Drop your lists here, as Excel, ODS, CSV or PSA files, and pictures that are named by SKU or barcode.</p>
+    <p>${translated(
+      "Drop your lists here, as Excel, ODS, CSV or PSA files, and pictures that are named by SKU or barcode.",
+      "Listen als Excel-, ODS-, CSV- oder PSA-Dateien hier ablegen, dazu Bilder, die nach Artikelnummer oder Barcode benannt sind.",
+    )}</p>
     <div class="row">
-      <label class="button">Choose files<input class="for-readers" type="file" multiple onChange=${choose} /></label>
-      <label class="button">Choose a folder<input class="for-readers" type="file" webkitdirectory onChange=${choose} /></label>
+      <label class="button">${translated("Choose files", "Dateien wählen")}<input class="for-readers" type="file" multiple onChange=${choose} /></label>
+      <label class="button">${translated("Choose a folder", "Ordner wählen")}<input class="for-readers" type="file" webkitdirectory onChange=${choose} /></label>
     </div>
-    <small>A new list takes the place of the old one. Lists that are in none of the files stay as they are.</small>
+    <small>${translated(
+      "A new list takes the place of the old one. Lists that are in none of the files stay as they are.",
+      "Eine neue Liste ersetzt die alte. Listen, die in keiner Datei stehen, bleiben unverändert.",
+    )}</small>
   </div>`;
 }
 
@@ -146,16 +162,16 @@ function Chooser({ onAdd }) {
 function Chosen({ files, onChange }) {
   const pictures = [...files.keys()].filter((name) => PICTURE.test(name));
   const groups = [...files.keys()].filter((name) => !PICTURE.test(name)).map((name) => ({ title: name, names: [name] }));
-  if (pictures.length) groups.push({ title: counted(pictures.length, "picture"), names: pictures });
+  if (pictures.length) groups.push({ title: translated(counted(pictures.length, "picture"), counted(pictures.length, "Bild", "Bilder")), names: pictures });
   /** @param {Set<string>} names */
   const remove = (names) => onChange(new Map([...files].filter(([name]) => !names.has(name))));
   return (
     groups.length > 0 &&
-    html`<ul class="row" aria-label="Chosen files">
+    html`<ul class="row" aria-label=${translated("Chosen files", "Gewählte Dateien")}>
       ${groups.map(
         ({ title, names }) =>
           html`<li class="chip set">
-            <bdi>${title}</bdi><button aria-label="Remove ${title}" onClick=${() => remove(new Set(names))}><${Icon} name="close" /></button>
+            <bdi>${title}</bdi><button aria-label=${translated(`Remove ${title}`, `${title} entfernen`)} onClick=${() => remove(new Set(names))}><${Icon} name="close" /></button>
           </li>`,
       )}
     </ul>`
@@ -165,7 +181,7 @@ function Chosen({ files, onChange }) {
 /** @param {{options: Record<string, string>, onChange: (options: Record<string, string>) => void}} props */
 function Options({ options, onChange }) {
   return html`<details>
-    <summary>Options, if the files are misread</summary>
+    <summary>${translated("Options, if the files are misread", "Optionen, falls die Dateien falsch gelesen werden")}</summary>
     <div class="fields">
       ${OPTIONS.map(({ name, label, choices }) => {
         /** @param {{currentTarget: HTMLSelectElement}} event */

@@ -1,6 +1,7 @@
 // Head office's page: the menu, and the part that the address names.
 
 import { start } from "../common/frame.js";
+import { translated } from "../common/language.js";
 import { html, useEffect } from "../common/preact.js";
 import { Loading, ProblemNotice, useHash, useLoad } from "../common/ui.js";
 import { encode, only } from "./address.js";
@@ -24,14 +25,14 @@ import { COMMON, VIEWS, filtersOf } from "./words.js";
 
 /** @type {Record<string, string>} */
 const MENU = {
-  overview: "What changed",
+  overview: translated("What changed", "Veränderungen"),
   ...Object.fromEntries(Object.entries(VIEWS).map(([name, { title }]) => [name, title])),
-  review: "Review",
-  feed: "Team visits",
-  unvisited: "Not visited",
-  catalogue: "Catalogue",
-  corrections: "Corrections",
-  packs: "Unknown packs",
+  review: translated("Review", "Stichprobe"),
+  feed: translated("Team visits", "Teambesuche"),
+  unvisited: translated("Not visited", "Nicht besucht"),
+  catalogue: translated("Catalogue", "Katalog"),
+  corrections: translated("Corrections", "Korrekturen"),
+  packs: translated("Unknown packs", "Unbekannte Packungen"),
 };
 
 /** @type {Record<string, unknown>} The parts that show no view. */
@@ -44,17 +45,20 @@ function Office({ session }) {
   const view = Object.keys(MENU).find((name) => name === address.view) ?? "overview";
   const canChange = ["operator", "admin"].includes(session.role);
   useEffect(() => {
-    document.title = `${MENU[view]} – Head office – Rebound`;
+    document.title = translated(`${MENU[view]} – Head office – Rebound`, `${MENU[view]} – Zentrale – Rebound`);
     scrollTo(0, 0);
     document.querySelector(".menu [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   }, [view, address.cursor]);
 
   if (["rep", "monitor"].includes(session.role)) {
-    return html`<main class="narrow"><p class="notice">This page is for head office. Your role, ${session.role}, cannot see it.</p></main>`;
+    return html`<main class="narrow"><p class="notice">${translated(
+      `This page is for head office. Your role, ${session.role}, cannot see it.`,
+      `Diese Seite ist für die Zentrale. Mit der Rolle ${session.role} ist sie nicht zu sehen.`,
+    )}</p></main>`;
   }
   const kept = only(address, ["period", "at", ...COMMON]);
   return html`<div class="office">
-    <nav class="menu" aria-label="Head office">
+    <nav class="menu" aria-label=${translated("Head office", "Zentrale")}>
       ${Object.entries(MENU).map(
         ([name, title]) =>
           html`<a class=${name} href="#${encode({ view: name, ...kept })}" aria-current=${name === view ? "page" : undefined}>${title}</a>`,
@@ -84,7 +88,7 @@ async function newestOf(period) {
 function Figures({ view, address }) {
   const { value, problem } = useLoad(() => newestOf(address.period === "week" ? "week" : "month"), [address.period === "week"]);
   const isOverview = view === "overview";
-  const title = isOverview ? "What changed most" : VIEWS[view].title;
+  const title = isOverview ? translated("What changed most", "Was sich am meisten verändert hat") : VIEWS[view].title;
   if (!value) {
     return html`<header class="head"><h1>${title}</h1></header>
       ${problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="24rem" />`}`;
@@ -93,7 +97,8 @@ function Figures({ view, address }) {
   const to = address.at && isDay(address.at) ? firstDay(period, address.at) : newest;
   const question = { view: isOverview ? "distribution" : view, period, from: to, to, filters: only(address, filtersOf(view)) };
   const isRunning = to === firstDay(period, new Date().toISOString());
-  const comparison = `${periodName(period, to)}${isRunning ? " so far" : ""}, against ${periodName(period, firstDay(period, to, -1))}, in the same stores`;
+  const [now, before] = [periodName(period, to), periodName(period, firstDay(period, to, -1))];
+  const comparison = translated(`${now}${isRunning ? " so far" : ""}, against ${before}, in the same stores`, `${now}${isRunning ? " bis heute" : ""} gegenüber ${before}, in denselben Märkten`);
   return html`<header class="head">
       <div><h1>${title}</h1><p class="quiet">${isOverview ? comparison : VIEWS[view].question}</p></div>
       <${PeriodPicker} question=${question} newest=${newest} />

@@ -1,6 +1,7 @@
 // The first page: what changed most in all views, and how their main figures run.
 
 import { count, counted } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useEffect } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { link } from "./address.js";
@@ -26,6 +27,17 @@ async function load(asked) {
 }
 
 /**
+ * False if open questions alone could explain a change.
+ * @param {Row} row
+ * @param {string} name
+ */
+function isSure(row, name) {
+  const { change = 0, of = 0, open = 0, open_before = 0 } = row.figures[name]?.same_stores ?? {};
+  const doubt = change * FIGURES[name].better < 0 ? open : open_before;
+  return !doubt || Math.round(Math.abs(change) * of) > doubt;
+}
+
+/**
  * Loads the comparisons one at a time, because each may read all visits of two periods. Stops when the totals leave the page.
  * @param {Awaited<ReturnType<typeof load>>} loaded
  */
@@ -38,7 +50,7 @@ async function compare(loaded) {
     if (VIEWS[view].lacks?.some((name) => name in loaded.question.filters)) continue;
     const question = { ...loaded.question, view };
     const { changes, by, figures } = await ask(question, { by: VIEWS[view].watched, limit: "1" });
-    all.push(...changes.slice(0, OF_VIEW_MAX).map((row) => ({ question, row, by, name: figures[0] })));
+    all.push(...changes.filter((row) => isSure(row, figures[0])).slice(0, OF_VIEW_MAX).map((row) => ({ question, row, by, name: figures[0] })));
     if (TOTALS.includes(view)) totals[view] = (await ask(question)).rows[0];
   }
   all.sort((one, other) => weightOf(other.row, other.name) - weightOf(one.row, one.name));
@@ -57,21 +69,35 @@ export function Overview({ question: asked }) {
   if (totals.every((total) => !total.rows.length)) {
     const isNarrowed = Object.keys(question.filters).length > 0;
     return html`<div class="card empty stack" aria-busy=${isLoading}>
-      <h2>No figures ${isNarrowed ? "match these filters" : `up to ${periodName(period, to)}`}</h2>
-      <p>Figures appear here soon after a rep has finished a visit. Reports compare its photos with the <a href="#view=catalogue">catalogue</a>.</p>
+      <h2>${translated(
+        `No figures ${isNarrowed ? "match these filters" : `up to ${periodName(period, to)}`}`,
+        `Keine Kennzahlen ${isNarrowed ? "für diese Filter" : `bis ${periodName(period, to)}`}`,
+      )}</h2>
+      <p>${translated(
+        html`Figures appear here soon after a rep has finished a visit. Reports compare its photos with the <a href="#view=catalogue">catalogue</a>.`,
+        html`Kennzahlen erscheinen hier kurz nach dem Abschluss eines Besuchs. Berichte vergleichen seine Fotos mit dem <a href="#view=catalogue">Katalog</a>.`,
+      )}</p>
     </div>`;
   }
   const before = periodName(period, firstDay(period, to, -1));
   const canCompare = totals.some(({ question, figures }) => compared?.totals[question.view]?.figures[figures[0]]?.same_stores);
-  const calm = canCompare ? `Nothing has changed against ${before} in the same stores.` : `A comparison needs visits to the same shelves in both ${before} and ${periodName(period, to)}.`;
+  const calm = canCompare
+    ? translated(
+      `Nothing has changed against ${before} in the same stores, apart from what is still open.`,
+      `Gegenüber ${before} hat sich in denselben Märkten nichts verändert, abgesehen von dem, was noch offen ist.`,
+    )
+    : translated(
+      `A comparison needs visits to the same shelves in both ${before} and ${periodName(period, to)}.`,
+      `Ein Vergleich braucht Besuche an denselben Regalen in beiden Zeiträumen: ${before} und ${periodName(period, to)}.`,
+    );
   return html`<div class="results" aria-busy=${isLoading}>
     <${ProblemNotice} problem=${problem ?? later.problem} />
     <${InventedNotice} answers=${totals} />
     ${!compared && !later.problem && html`<${Loading} height="18rem" />`}
     ${compared?.changes.length
-      ? html`<ol class="movers" aria-label="Largest changes">${compared.changes.map((change) => html`<${Mover} ...${change} />`)}</ol>`
+      ? html`<ol class="movers" aria-label=${translated("Largest changes", "Größte Veränderungen")}>${compared.changes.map((change) => html`<${Mover} ...${change} />`)}</ol>`
       : compared && html`<p class="card empty">${calm}</p>`}
-    <h2 class="part">All together</h2>
+    <h2 class="part">${translated("All together", "Insgesamt")}</h2>
     <div class="totals">
       ${totals.map(({ question, rows, figures: [name] }) => {
         const row = rows.find((one) => one.period === to) ?? { key: {}, figures: {} };
@@ -79,7 +105,7 @@ export function Overview({ question: asked }) {
         return html`<section class="card tile" data-figure=${name}>
           <h3><a href=${link({ view: question.view })}>${figureTitle(name, question.filters)}<${Icon} name="next" /></a></h3>
           <${Headline} question=${question} row=${compared?.totals[question.view] ?? row} name=${name} />
-          ${doubt > 0 && html`<p><span class="badge warn">${counted(doubt, "facing")} in doubt</span></p>`}
+          ${doubt > 0 && html`<p><span class="badge warn">${translated(`${counted(doubt, "facing")} in doubt`, `${counted(doubt, "Facing")} fraglich`)}</span></p>`}
           ${rows.some((one) => one !== row && one.figures[name]) && html`<${Trend} question=${question} rows=${rows} name=${name} />`}
         </section>`;
       })}
@@ -93,16 +119,17 @@ function Mover({ by, ...props }) {
   const compared = row.figures[name]?.same_stores;
   if (!compared) return null;
   const { of } = compared;
+  const all = `${count(of)} ${FIGURES[name].unit[of === 1 ? 0 : 1]}`;
   const before = formatsOf(name, row.key.currency).format(compared.before);
   return html`<li class="card tile">
     <p class="row spread"><small>${FIGURES[name].title}</small><${Change} ...${props} /></p>
     <h2><a href=${link({ view: question.view, ...row.key })}><bdi>${titleOf(row, by)}</bdi><${Icon} name="next" /></a></h2>
     <p class="headline">
-      <span class="before"><span class="for-readers">From </span>${before}<span aria-hidden="true"> →</span><span class="for-readers"> to</span></span>
+      <span class="before"><span class="for-readers">${translated("From ", "Von ")}</span>${before}<span aria-hidden="true"> →</span><span class="for-readers">${translated(" to", " auf")}</span></span>
       <${Value} name=${name} row=${{ ...row, figures: { [name]: compared } }} />
     </p>
     <p class="footing">
-      <a class="basis" href=${link(visitsOf(props))} title="Show the visits">${count(of)} ${FIGURES[name].unit[of === 1 ? 0 : 1]} compared</a>
+      <a class="basis" href=${link(visitsOf(props))} title=${translated("Show the visits", "Besuche anzeigen")}>${translated(`${all} compared`, `Vergleich von ${all}`)}</a>
     </p>
   </li>`;
 }

@@ -1,6 +1,7 @@
 // Weeks and months. A day is a text such as 2026-12-28, and a period is named by its first day.
 
 import { day, epoch, month } from "../common/format.js";
+import { translated } from "../common/language.js";
 
 /** @typedef {"week" | "month"} Period */
 
@@ -50,7 +51,7 @@ export function isDay(text = "") {
 
 /** @param {Intl.DateTimeFormatOptions} options */
 function named(options) {
-  return new Intl.DateTimeFormat("en-GB", { timeZone: "UTC", year: "numeric", ...options });
+  return new Intl.DateTimeFormat(translated("en-GB", "de"), { timeZone: "UTC", year: "numeric", ...options });
 }
 
 const DAYS = named({ day: "numeric", month: "short" });

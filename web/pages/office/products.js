@@ -1,6 +1,7 @@
 // Searches the products of the catalogue, and shows their pictures.
 
 import { call, path, query, withPerson } from "../common/api.js";
+import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { useLoad, useSettled } from "../common/ui.js";
 
@@ -23,10 +24,10 @@ export function useProducts(limit, first = "") {
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setTyped(event.currentTarget.value);
   return {
-    box: html`<input type="search" maxlength="60" aria-label="Search products" placeholder="Search products" value=${typed} onInput=${type} />`,
+    box: html`<input type="search" maxlength="60" aria-label=${translated("Search products", "Produkte suchen")} placeholder=${translated("Search products", "Produkte suchen")} value=${typed} onInput=${type} />`,
     page,
     problem,
-    empty: search ? `No product matches “${search}”.` : "The catalogue has no products.",
+    empty: search ? translated(`No product matches “${search}”.`, `Kein Produkt passt zu „${search}“.`) : translated("The catalogue has no products.", "Der Katalog hat keine Produkte."),
     isFirst: !cursor,
     /** @param {1 | -1} step */
     turn(step) {
@@ -38,12 +39,12 @@ export function useProducts(limit, first = "") {
 
 /**
  * A product's picture and words.
- * @param {{product: Product}} props
+ * @param {{product: Product, isLarge?: boolean}} props
  */
-export function ProductFace({ product: { sku, name, brand, category, size, pictures } }) {
+export function ProductFace({ product: { sku, name, brand, category, size, pictures }, isLarge }) {
   return html`${pictures.length
-      ? html`<img class="shot" loading="lazy" alt="" src=${withPerson(path`/v1/pictures/${pictures[0]}`)} />`
-      : html`<small class="shot none">No picture</small>`}
+      ? html`<img class="shot" loading="lazy" alt="" src=${withPerson(path`/v1/pictures/${pictures[0]}` + (isLarge ? "" : "?size=tiny"))} />`
+      : html`<small class="shot none">${translated("No picture", "Kein Bild")}</small>`}
     <b><bdi>${name || sku}</bdi></b>
     <small><bdi>${[sku, brand, category, !name.includes(size) && size].filter(Boolean).join(" · ")}</bdi></small>`;
 }

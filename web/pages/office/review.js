@@ -1,6 +1,7 @@
 // The review of a period: how right recognition was, and the way to answer more draws.
 
 import { count } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { Table } from "../common/table.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
@@ -17,13 +18,16 @@ import { DIMENSIONS } from "./words.js";
 /** @import { Values } from "./address.js" */
 /** @import { Answer, Question, Row } from "./insight.js" */
 
-const TITLES = Object.entries({ names_right: "Names that are right", packs_named: "Packs that are named", accuracy: "Right product", brand_accuracy: "Right brand", brand_recall: "Brand found" });
+const TITLES = Object.entries(translated(
+  { names_right: "Names that are right", packs_named: "Packs that are named", accuracy: "Right product", brand_accuracy: "Right brand", brand_recall: "Brand found" },
+  { names_right: "Richtige Namen", packs_named: "Benannte Packungen", accuracy: "Richtiges Produkt", brand_accuracy: "Richtige Marke", brand_recall: "Marke gefunden" },
+));
 /** @type {Record<string, string>} */
 const HELP = {
-  picture: "Add a picture",
-  "newer-picture": "Add a newer picture",
-  "another-side": "Add a picture of another side",
-  "look-alikes": "Add pictures of its look-alikes",
+  picture: translated("Add a picture", "Bild ergänzen"),
+  "newer-picture": translated("Add a newer picture", "Neueres Bild ergänzen"),
+  "another-side": translated("Add a picture of another side", "Bild einer anderen Seite ergänzen"),
+  "look-alikes": translated("Add pictures of its look-alikes", "Bilder ähnlicher Produkte ergänzen"),
 };
 
 /** @param {{address: Values, canChange: boolean}} props */
@@ -37,15 +41,18 @@ export function Review({ address, canChange }) {
   const categories = [...new Set([...(shelves?.rows ?? []).map((row) => row.key.category), address.category])].filter(Boolean).sort();
   if (isAsking) return html`<${Draws} key=${period + to} period=${period} day=${to} category=${address.category} onDone=${() => setAsking(false)} />`;
   return html`<header class="head">
-      <div><h1>Review</h1><p class="quiet">Check packs that are drawn at random. Your answers correct share and availability, and the confidence of later names.</p></div>
+      <div><h1>${translated("Review", "Stichprobe")}</h1><p class="quiet">${translated(
+        "Check packs that are drawn at random. Your answers correct share and availability, and the confidence of later names.",
+        "Zufällig gezogene Packungen prüfen. Die Antworten korrigieren Regalanteil und Verfügbarkeit, und wie sicher spätere Namen eingestuft werden.",
+      )}</p></div>
       <${PeriodPicker} question=${question} newest=${newest} />
     </header>
     <div class="row">
-      <select aria-label="Category" value=${address.category ?? ""} onChange=${(/** @type {{target: HTMLSelectElement}} */ { target }) => go({ category: target.value || undefined })}>
-        <option value="">All categories</option>
+      <select aria-label=${translated("Category", "Kategorie")} value=${address.category ?? ""} onChange=${(/** @type {{target: HTMLSelectElement}} */ { target }) => go({ category: target.value || undefined })}>
+        <option value="">${translated("All categories", "Alle Kategorien")}</option>
         ${categories.map((category) => html`<option value=${category}>${category}</option>`)}
       </select>
-      ${canChange ? html`<button class="primary" onClick=${() => setAsking(true)}>Review packs</button>` : html`<small>Only operators can review packs.</small>`}
+      ${canChange ? html`<button class="primary" onClick=${() => setAsking(true)}>${translated("Review packs", "Packungen prüfen")}</button>` : html`<small>${translated("Only operators can review packs.", "Zum Prüfen von Packungen ist die Rolle operator nötig.")}</small>`}
     </div>
     <${Accuracy} key=${period + to + address.category} question=${question} />`;
 }
@@ -55,16 +62,20 @@ function Accuracy({ question }) {
   const { value, problem } = useLoad(() => Promise.all([undefined, "category", "brand"].map((by) => ask(question, { by }))), []);
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="20rem" />`;
   const [{ rows, mistakes = [] }, ...groups] = value;
-  if (!rows.length && !groups[0].rows.length) return html`<p class="card empty">Recognition is unchecked in ${periodName(question.period, question.to)}.</p>`;
+  if (!rows.length && !groups[0].rows.length) return html`<p class="card empty">${translated(`Recognition is unchecked in ${periodName(question.period, question.to)}.`, `Im Zeitraum ${periodName(question.period, question.to)} ist die Erkennung ungeprüft.`)}</p>`;
   return html`<div class="results accuracy">
     <div class="tiles">
       ${TITLES.slice(0, 4).map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0]?.figures[name]} label="" /></section>`)}
     </div>
     ${groups.map((answer) => html`<${Slices} question=${question} answer=${answer} />`)}
-    ${mistakes.length > 0 && html`<h2 class="part">Most often mistaken</h2>`}
+    ${mistakes.length > 0 && html`<h2 class="part">${translated("Most often mistaken", "Am häufigsten falsch erkannt")}</h2>`}
     <ul class="feed">
       ${mistakes.map(({ product, name, missed, confused, claimed, help }) => {
-        const kinds = Object.entries({ "Not named": missed, "Taken for another": confused, "Others taken for it": claimed });
+        const kinds = Object.entries({
+          [translated("Not named", "Nicht benannt")]: missed,
+          [translated("Taken for another", "Für ein anderes gehalten")]: confused,
+          [translated("Others taken for it", "Andere dafür gehalten")]: claimed,
+        });
         return html`<li class="card tile">
           <${Name} row=${{ key: { product }, names: { product: name } }} dimension="product" />
           <small>${kinds.flatMap(([kind, times]) => (times ? `${kind}: ${count(times)}` : [])).join(" · ")}</small>
@@ -73,9 +84,14 @@ function Accuracy({ question }) {
       })}
     </ul>
     <p class="quiet method">
-      Accuracy is that of the recogniser's own names, before any correction. “Right” is about the packs that it gave to a brand, “found” about
+      ${translated(
+        `Accuracy is that of the recogniser's own names, before any correction. “Right” is about the packs that it gave to a brand, “found” about
       those that really are the brand's. The range in brackets holds the truth in 9 of 10 reviews. It needs 20 answers from 3 visits, and answers
-      for half of the period. “Right product” counts a pack without a name as wrong.
+      for half of the period. “Right product” counts a pack without a name as wrong.`,
+        `Die Genauigkeit gilt für die Namen der Erkennung selbst, vor jeder Korrektur. „Richtig“ bezieht sich auf die Packungen, die sie einer Marke
+      zugeordnet hat, „gefunden“ auf die, die wirklich zur Marke gehören. Die Spanne in Klammern enthält bei 9 von 10 Stichproben den wahren Wert.
+      Sie braucht 20 Antworten aus 3 Besuchen und Antworten für den halben Zeitraum. „Richtiges Produkt“ zählt eine Packung ohne Namen als falsch.`,
+      )}
     </p>
   </div>`;
 }
@@ -87,9 +103,9 @@ function Slices({ question, answer }) {
   const columns = [{ title: DIMENSIONS[by], sort: by, cell: (row) => html`<${Name} row=${row} dimension=${by} />` }];
   for (const [name, title] of TITLES.filter(([name]) => name !== "accuracy")) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} figure=${row.figures[name]} label="" />` });
   return html`<section class="card"><div class="stack">
-    <div class="row spread"><h2>By ${by}</h2><${Download} question=${question} more=${{ by }} /></div>
+    <div class="row spread"><h2>${translated(`By ${by}`, `Nach ${DIMENSIONS[by]}`)}</h2><${Download} question=${question} more=${{ by }} /></div>
     <${CutNotice} answer=${answer} />
-    <${Table} label="rows by ${by}" columns=${columns} limit=${12} hasSearch=${rows.length > 12}
+    <${Table} label=${translated(`rows by ${by}`, `Zeilen nach ${DIMENSIONS[by]}`)} columns=${columns} limit=${12} hasSearch=${rows.length > 12}
       load=${(/** @type {Ask} */ ask) => pageOf(rows, ask)} rowKey=${(/** @type {Row} */ row) => row.key[by]} />
   </div></section>`;
 }

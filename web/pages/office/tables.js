@@ -2,7 +2,9 @@
 
 import { Problem } from "../common/api.js";
 import { count, finePercent } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
+import { searchFor } from "../common/search.js";
 import { Table } from "../common/table.js";
 import { ProblemNotice } from "../common/ui.js";
 import { link } from "./address.js";
@@ -22,11 +24,8 @@ const byText = new Intl.Collator("en", { numeric: true }).compare;
  * @param {Ask} ask `sort` is a dimension, a figure, or `change:` and a figure.
  */
 export async function pageOf(all, { search, sort, descending, offset, limit }) {
-  const words = search.toLowerCase().split(/\s+/);
-  const rows = all.filter((row) => {
-    const text = Object.keys(row.key).map((dimension) => `${row.key[dimension]} ${nameOf(row, dimension)}`).join(" ").toLowerCase();
-    return words.every((word) => text.includes(word));
-  });
+  const hasWords = searchFor(search);
+  const rows = all.filter((row) => hasWords(...Object.keys(row.key).flatMap((dimension) => [row.key[dimension], nameOf(row, dimension)])));
   const sign = descending ? -1 : 1;
   /** @param {Row} row */
   const rank = (row) => {
@@ -45,7 +44,7 @@ export async function pageOf(all, { search, sort, descending, offset, limit }) {
  * @returns {Column<Row>}
  */
 export function figureColumn(question, name, title, hasBar) {
-  // The headline says "Unchecked" once. On each row it would say nothing.
+  // The headline says "Not reviewed" once. On each row it would say nothing.
   const isReviewed = (/** @type {Row} */ row) => row.figures[name]?.review?.status !== "unchecked";
   /** @param {Row} row */
   const cell = (row) =>
@@ -58,12 +57,13 @@ export function figureColumn(question, name, title, hasBar) {
 
 /**
  * A row's name, with the number of a store or product below it.
- * @param {{row: Row, dimension: string, href?: string}} props
+ * @param {{row: Row, dimension: string, href?: string, isOurs?: boolean}} props
  */
-export function Name({ row, dimension, href }) {
+export function Name({ row, dimension, href, isOurs }) {
   const name = html`<bdi>${nameOf(row, dimension)}</bdi>`;
   return html`<div class="name">
     ${href ? html`<a href=${href}>${name}</a>` : name}${row.names[dimension] && html`<small><bdi>${row.key[dimension]}</bdi></small>`}
+    ${isOurs && html`<span class="badge info">${translated("Ours", "Eigene")}</span>`}
   </div>`;
 }
 
@@ -74,33 +74,39 @@ export function Name({ row, dimension, href }) {
 export function CutNotice({ answer: { rows, total } }) {
   return (
     total > rows.length &&
-    html`<p class="notice info">The table has the first ${count(rows.length)} of ${count(total)} rows. Add a filter, or download all of them.</p>`
+    html`<p class="notice info">${translated(
+      `The table has the first ${count(rows.length)} of ${count(total)} rows. Add a filter, or download all of them.`,
+      `Die Tabelle zeigt die ersten ${count(rows.length)} von ${count(total)} Zeilen. Bitte einen Filter setzen oder alle herunterladen.`,
+    )}</p>`
   );
 }
 
 /**
  * The groups of one period. A name leads to the view of that group alone.
- * @param {{question: Question, answer: Answer, label: string, empty: string}} props
+ * @param {{question: Question, answer: Answer, label: string, empty: string, ours?: Row[]}} props `ours` are the rows to mark.
  */
-export function Groups({ question, answer, label, empty }) {
-  const { rows } = answer;
+export function Groups({ question, answer, label, empty, ours = [] }) {
   const by = answer.by.filter((dimension) => dimension !== "currency");
   const [main, ...others] = answer.figures;
+  const share = (/** @type {Row} */ row) => row.figures.share?.value ?? 0;
+  // Within each category, the largest share comes first.
+  const rows = main === "share" ? answer.rows.toSorted((row, other) => (by.length > 1 && byText(row.key[by[0]], other.key[by[0]])) || share(other) - share(row)) : answer.rows;
+  const own = new Set(ours.filter(share).map((row) => JSON.stringify(row.key)));
   const about = { ...question.filters, ...rows[0]?.key };
   /** @type {Column<Row>[]} */
   const columns = by.map((dimension, place) => {
     // Each column narrows further than the one before it, so that a brand stays in its category.
     const narrow = (/** @type {Row} */ row) => link({ ...Object.fromEntries(by.slice(0, place + 1).map((one) => [one, row.key[one]])), by: undefined });
-    return { title: DIMENSIONS[dimension], sort: dimension, cell: (row) => html`<${Name} row=${row} dimension=${dimension} href=${narrow(row)} />` };
+    return { title: DIMENSIONS[dimension], sort: dimension, cell: (row) => html`<${Name} row=${row} dimension=${dimension} href=${narrow(row)} isOurs=${place === by.length - 1 && own.has(JSON.stringify(row.key))} />` };
   });
   // A gap is always 100%, and six figures leave no room for a bar.
   columns.push(figureColumn(question, main, figureTitle(main, about), question.view !== "gaps" && others.length < 5));
   if (rows.some((row) => row.figures[main]?.same_stores?.change !== undefined)) {
     const cell = (/** @type {Row} */ row) => html`<${Change} question=${question} row=${row} name=${main} />`;
-    columns.push({ title: "Change", sort: `change:${main}`, isNumber: true, cell });
+    columns.push({ title: translated("Change", "Veränderung"), sort: `change:${main}`, isNumber: true, cell });
   }
   if (rows.some((row) => row.figures[main]?.target !== undefined)) {
-    columns.push({ title: "Target", isNumber: true, cell: (row) => finePercent(row.figures[main]?.target) });
+    columns.push({ title: translated("Target", "Ziel"), isNumber: true, cell: (row) => finePercent(row.figures[main]?.target) });
   }
   columns.push(...others.map((name) => figureColumn(question, name, FIGURES[name].title, false)));
   return html`<${CutNotice} answer=${answer} />
@@ -127,5 +133,5 @@ export function Download({ question, more }) {
       (error) => setState({ problem: Problem.from(error) }),
     );
   }
-  return html`<button onClick=${save}>${state.isBusy ? "Preparing…" : "Download CSV"}</button><${ProblemNotice} problem=${state.problem} />`;
+  return html`<button onClick=${save}>${state.isBusy ? translated("Preparing…", "Wird vorbereitet…") : translated("Download CSV", "CSV herunterladen")}</button><${ProblemNotice} problem=${state.problem} />`;
 }

@@ -1,6 +1,7 @@
 // Charts of a figure over the last periods.
 
 import { Chart } from "../common/chart.js";
+import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { go } from "./address.js";
@@ -36,14 +37,14 @@ export function Trend({ question, rows, name }) {
   /** @type {Line[]} */
   const lines = [{ name: title, values: inOrder.map((row) => row?.figures[name]?.value ?? null) }];
   const targets = inOrder.map((row) => row?.figures[name]?.target ?? null);
-  if (targets.some((target) => target !== null)) lines.push({ name: "Target", values: targets, color: "quiet", isLimit: true });
+  if (targets.some((target) => target !== null)) lines.push({ name: translated("Target", "Ziel"), values: targets, color: "quiet", isLimit: true });
   /** @type {(time: number, index: number) => void} */
   const pick = (_, index) => {
     const row = inOrder[index];
     if (row?.figures[name]) go(visitsOf({ question: { ...question, from: row.period, to: row.period }, row, name }));
   };
   const formats = formatsOf(name, question.filters.currency);
-  return html`<${Chart} label="${title} by ${question.period}" lines=${lines} isZoomed onPick=${pick} ...${axis} ...${formats} />`;
+  return html`<${Chart} label=${translated(`${title} by ${question.period}`, `${title} nach ${question.period === "week" ? "Woche" : "Monat"}`)} lines=${lines} isZoomed onPick=${pick} ...${axis} ...${formats} />`;
 }
 
 /**
@@ -60,7 +61,10 @@ export function GroupTrends({ question, groups, name }) {
     const answers = await Promise.all(keys.map((key) => ask(overTime(question), { ...key, by: by.join(), compare: "false" })));
     return answers.flatMap((answer) => answer.rows).sort((one, other) => other.period.localeCompare(one.period));
   }, []);
-  const title = `${FIGURES[name].title} by ${by.map((dimension) => DIMENSIONS[dimension].toLowerCase()).join(" and ")}`;
+  const title = translated(
+    `${FIGURES[name].title} by ${by.map((dimension) => DIMENSIONS[dimension].toLowerCase()).join(" and ")}`,
+    `${FIGURES[name].title} nach ${by.map((dimension) => DIMENSIONS[dimension]).join(" und ")}`,
+  );
   const hasChanges = shown.some((row) => weightOf(row, name));
 
   /** @param {Row[]} rows */
@@ -81,7 +85,7 @@ export function GroupTrends({ question, groups, name }) {
   return html`<section class="card">
     <header>
       <h2>${title}</h2>
-      ${!isAll && html`<small>${hasChanges ? `The ${LINES_MAX} that changed most` : `The first ${LINES_MAX}`}</small>`}
+      ${!isAll && html`<small>${hasChanges ? translated(`The ${LINES_MAX} that changed most`, `Die ${LINES_MAX} mit der größten Veränderung`) : translated(`The first ${LINES_MAX}`, `Die ersten ${LINES_MAX}`)}</small>`}
     </header>
     <${ProblemNotice} problem=${problem} />
     ${!shown.length ? html`<p class="empty">${FIGURES[name].absent}</p>` : rows ? chart(rows) : html`<${Loading} height="var(--plot-height)" />`}

@@ -2,6 +2,7 @@
 
 import { call, query } from "../common/api.js";
 import { count, counted } from "../common/format.js";
+import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { link } from "./address.js";
@@ -28,22 +29,22 @@ export function Unvisited({ address }) {
   const url = `/v1/unvisited-stores${query({ from, to: periodEnd(period, from), rep, search, cursor, limit: STORES_MAX })}`;
   const { value, problem } = useLoad(() => /** @type {Promise<Page>} */ (call(url)), [url]);
   return html`<header class="head">
-      <div><h1>Not visited</h1><p class="quiet">Stores without a finished visit in ${periodName(period, from)}.</p></div>
+      <div><h1>${translated("Not visited", "Nicht besucht")}</h1><p class="quiet">${translated(`Stores without a finished visit in ${periodName(period, from)}.`, `Märkte ohne abgeschlossenen Besuch im Zeitraum ${periodName(period, from)}.`)}</p></div>
       <${PeriodPicker} question=${{ period, to: from }} newest=${newest} />
     </header>
     <div class="row">
-      <${TextFilter} label="Rep" name="rep" value=${rep} />
-      <${TextFilter} label="Name, chain or city" name="search" value=${search} />
+      <${TextFilter} label=${translated("Rep", "Außendienst")} name="rep" value=${rep} />
+      <${TextFilter} label=${translated("Name, chain or city", "Name, Kette oder Ort")} name="search" value=${search} />
     </div>
     <${ProblemNotice} problem=${problem} />
     ${!value && !problem && html`<${Loading} height="24rem" />`}
     ${value &&
-    html`<h2 role="status">${value.of ? `${count(value.unvisited)} of ${counted(value.of, "store")}` : "The catalogue has no such store."}</h2>
+    html`<h2 role="status">${value.of ? translated(`${count(value.unvisited)} of ${counted(value.of, "store")}`, `${count(value.unvisited)} von ${counted(value.of, "Markt", "Märkten")}`) : translated("The catalogue has no such store.", "Im Katalog steht kein solcher Markt.")}</h2>
       <ul class="feed">
-        ${value.stores.map((one) => html`<li key=${one.store} class="card row spread"><${StoreName} store=${one} /><span class="badge"><bdi>${one.rep || "No rep"}</bdi></span></li>`)}
+        ${value.stores.map((one) => html`<li key=${one.store} class="card row spread"><${StoreName} store=${one} /><span class="badge"><bdi>${one.rep || translated("No rep", "Nicht zugeordnet")}</bdi></span></li>`)}
       </ul>
       <div class="row">
-        ${cursor && html`<a class="button" href=${link({ cursor: undefined })}>First stores</a>`}
-        ${value.next && html`<a class="button" href=${link({ cursor: value.next })}>More stores</a>`}
+        ${cursor && html`<a class="button" href=${link({ cursor: undefined })}>${translated("First stores", "Erste Märkte")}</a>`}
+        ${value.next && html`<a class="button" href=${link({ cursor: value.next })}>${translated("More stores", "Weitere Märkte")}</a>`}
       </div>`}`;
 }

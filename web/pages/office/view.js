@@ -1,5 +1,6 @@
 // One view: its totals, its charts and its tables.
 
+import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { go } from "./address.js";
@@ -45,7 +46,10 @@ async function load(asked, by) {
   const question = { ...asked, filters: { ...asked.filters, currency } };
   const more = { by: by.join(), sort: VIEWS[asked.view].sort };
   const rows = totals.rows.filter((row) => row.key.currency === currency);
-  return { question, more, currencies, totals: { ...totals, rows }, groups: await ask(question, more) };
+  const groups = await ask(question, more);
+  const isOfBrands = asked.view === "share" && ["brand", "product"].includes(by.at(-1) ?? "");
+  const ours = isOfBrands ? (await ask({ ...question, filters: { ...question.filters, own: "true" } }, { ...more, compare: "false" })).rows : [];
+  return { question, more, currencies, totals: { ...totals, rows }, groups, ours };
 }
 
 /** @param {{question: Question, address: Values}} props */
@@ -55,12 +59,15 @@ export function View({ question: asked, address }) {
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="6.5rem" /><${Loading} height="20rem" />`;
 
   // While the next answer loads, all that is shown still belongs to the last question.
-  const { question, more, currencies, totals, groups } = value;
+  const { question, more, currencies, totals, groups, ours } = value;
   const { method, list } = VIEWS[question.view];
   const row = totals.rows.find(({ period }) => period === question.to);
   const name = totals.figures.find((one) => one === address.figure) ?? totals.figures[0];
   const grouped = groups.figures.includes(name) ? name : groups.figures[0];
-  const nothing = `No visit with these filters measured this in ${periodName(question.period, question.to)}.`;
+  const nothing = translated(
+    `No visit with these filters measured this in ${periodName(question.period, question.to)}.`,
+    `Im Zeitraum ${periodName(question.period, question.to)} wurde das bei keinem Besuch mit diesen Filtern gemessen.`,
+  );
   /** @param {{currentTarget: HTMLSelectElement}} event */
   const chart = (event) => go({ figure: event.currentTarget.value });
 
@@ -68,7 +75,7 @@ export function View({ question: asked, address }) {
     <${ProblemNotice} problem=${problem} />
     <${InventedNotice} answers=${[totals]} />
     ${currencies.length > 1 &&
-    html`<div><${Segments} label="Currency" name="currency" chosen=${question.filters.currency} choices=${currencies.map((one) => [one, one || "Not known"])} /></div>`}
+    html`<div><${Segments} label=${translated("Currency", "Währung")} name="currency" chosen=${question.filters.currency} choices=${currencies.map((one) => [one, one || translated("Not known", "Unbekannt")])} /></div>`}
     ${row
       ? html`<div class="tiles of-${totals.figures.length}">
           ${totals.figures.map(
@@ -84,8 +91,8 @@ export function View({ question: asked, address }) {
     html`<div class="charts">
       <section class="card">
         <header>
-          <h2>${question.period === "week" ? "Week by week" : "Month by month"}</h2>
-          <select aria-label="Figure in the charts" value=${name} onChange=${chart}>
+          <h2>${question.period === "week" ? translated("Week by week", "Woche für Woche") : translated("Month by month", "Monat für Monat")}</h2>
+          <select aria-label=${translated("Figure in the charts", "Kennzahl in den Diagrammen")} value=${name} onChange=${chart}>
             ${totals.figures.map((one) => html`<option value=${one}>${figureTitle(one, question.filters)}</option>`)}
           </select>
         </header>
@@ -95,17 +102,23 @@ export function View({ question: asked, address }) {
       </section>
       ${row && html`<${GroupTrends} key=${JSON.stringify([question, more, grouped])} question=${question} groups=${groups} name=${grouped} />`}
     </div>`}
-    ${row && totals.rows.length === 1 && html`<p class="quiet">Charts appear once there are visits in two ${question.period}s.</p>`}
+    ${row && totals.rows.length === 1 && html`<p class="quiet">${translated(
+      `Charts appear once there are visits in two ${question.period}s.`,
+      `Diagramme erscheinen, sobald es Besuche aus zwei ${question.period === "week" ? "Wochen" : "Monaten"} gibt.`,
+    )}</p>`}
     ${row &&
     html`<section class="card stack breakdown">
         <div class="row spread">
-          <h2>In detail</h2>
+          <h2>${translated("In detail", "Im Detail")}</h2>
           <div class="row"><${Grouping} view=${question.view} by=${by} /><${Download} question=${question} more=${more} /></div>
         </div>
-        <${Groups} question=${question} answer=${groups} label="rows" empty=${nothing} />
+        <${Groups} question=${question} answer=${groups} ours=${ours} label=${translated("rows", "Zeilen")} empty=${nothing} />
       </section>
       ${list && html`<${FurtherList} key=${JSON.stringify(question)} question=${question} list=${list} />`}`}
-    <p class="quiet method">${method} Changes are against the ${question.period} before, and count only what both have measured in the same store; “pts” are percentage points.</p>
+    <p class="quiet method">${method} ${translated(
+      `Changes are against the ${question.period} before, and count only what both have measured in the same store; “pts” are percentage points.`,
+      `Veränderungen gelten gegenüber ${question.period === "week" ? "der Vorwoche" : "dem Vormonat"} und zählen nur, was beide Male im selben Markt gemessen wurde; „Pp.“ sind Prozentpunkte.`,
+    )}</p>
   </div>`;
 }
 
@@ -118,10 +131,10 @@ function Grouping({ view, by: [first, second = ""] }) {
   const chooseFirst = (event) => choose(event.currentTarget.value);
   /** @param {{currentTarget: HTMLSelectElement}} event */
   const chooseSecond = (event) => choose(first, event.currentTarget.value);
-  return html`<label class="row quiet">By<select aria-label="By" value=${first} onChange=${chooseFirst}>${options(dimensionsOf(view))}</select></label>
+  return html`<label class="row quiet">${translated("By", "Nach")}<select aria-label=${translated("By", "Nach")} value=${first} onChange=${chooseFirst}>${options(dimensionsOf(view))}</select></label>
     <label class="row quiet">
-      and<select aria-label="and by" value=${second} onChange=${chooseSecond}>
-        <option value="">Nothing else</option>
+      ${translated("and", "und")}<select aria-label=${translated("and by", "und nach")} value=${second} onChange=${chooseSecond}>
+        <option value="">${translated("Nothing else", "Nichts weiter")}</option>
         ${options(dimensionsOf(view).filter((name) => name !== first))}
       </select>
     </label>`;
@@ -144,7 +157,7 @@ function FurtherList({ question: asked, list: { title, about, view, by, empty, w
     </div>
     <${ProblemNotice} problem=${problem} />
     ${answer
-      ? html`<${Groups} question=${question} answer=${answer} label=${by === "task" ? "tasks" : "stores"} empty=${empty} />`
+      ? html`<${Groups} question=${question} answer=${answer} label=${by === "task" ? translated("tasks", "Aufgaben") : translated("stores", "Märkte")} empty=${empty} />`
       : !problem && html`<${Loading} height="12rem" />`}
   </section>`;
 }

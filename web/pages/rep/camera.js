@@ -25,6 +25,14 @@ export function newId() {
 }
 
 /**
+ * When {@link newId} made an id, in ms since 1970; `undefined` for the id of another app.
+ * @param {string} id
+ */
+export function timeOf(id) {
+  return /^[m-z]\w{7}-\w+$/.test(id) ? Math.min(parseInt(id, 36), now()) : undefined;
+}
+
+/**
  * Adds photos to a visit. They are stored as they are, because shrinking takes seconds in which the tab may be closed.
  * @param {string} visit
  * @param {File[]} files

@@ -21,7 +21,7 @@ import { Visits } from "./visits.js";
 
 /** Finds out who the rep is, and opens her outbox. */
 async function begin() {
-  const session = await openSession(2500);
+  const session = await openSession(2500, location.hash.startsWith("#visit="));
   Object.assign(settings, kept("/v1/settings"));
   call("/v1/settings").then((value) => keep("/v1/settings", Object.assign(settings, value)), () => {});
   await openOutbox();
@@ -62,7 +62,7 @@ function Screens({ session }) {
   const stores = useStores(session.name, hash.has("new"));
   useEffect(() => scrollTo(0, 0), [hash.toString()]);
   if (visit) return html`<${Visit} key=${visit} id=${visit} />`;
-  return hash.has("new") ? html`<${StorePicker} ...${stores} />` : html`<${Visits} session=${session} />`;
+  return hash.has("new") ? html`<${StorePicker} ...${stores} from=${hash.get("new")} />` : html`<${Visits} session=${session} />`;
 }
 
 /**

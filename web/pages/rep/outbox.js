@@ -12,7 +12,7 @@ import { crossOff } from "./unsent.js";
 /**
  * @typedef {object} Draft
  * @property {string} visit
- * @property {"open" | "photo" | "remove" | "done" | "answer"} kind
+ * @property {"open" | "photo" | "remove" | "done" | "answer" | "cancel"} kind
  * @property {string} method
  * @property {string} url
  * @property {Record<string, any>} [json]

@@ -78,7 +78,7 @@ export function PhotoGrid({ visit, photos, storing, retakeButton, onRemove }) {
         (photo, index) =>
           html`<li key=${photo.id} data-state=${photo.state}>
             <button onClick=${() => setOpenId(photo.id)}>
-              ${!photo.isOriginal && html`<${Picture} url=${photoUrl(visit, photo.id)} />`}
+              ${!photo.isOriginal && html`<${Picture} url="${photoUrl(visit, photo.id)}?size=tiny" />`}
               <span class="for-readers">${texts.photo(index + 1)}</span>
               <span class="count" aria-hidden="true">${index + 1}</span>
               ${photo.scene && html`<span class="scene">${reportTexts.scene[photo.scene] ?? reportTexts.closeUp}</span>`}

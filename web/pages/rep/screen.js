@@ -1,13 +1,15 @@
 // The frame of each screen: a title on top, what the outbox has to say, and buttons under the thumb.
 
 import { path } from "../common/api.js";
+import { companyTexts } from "../common/company.js";
 import { whomToAsk } from "../common/inviter.js";
 import { dayAndTime } from "../common/language.js";
 import { html } from "../common/preact.js";
-import { access } from "../common/session.js";
+import { access, hasCompany } from "../common/session.js";
 import { Icon, useLoad } from "../common/ui.js";
 import { changed, isReadable, settle, useChanges } from "./outbox.js";
 import { isRefused, next, retry } from "./sender.js";
+import { unsentPhotos } from "./stranded.js";
 import { texts } from "./texts.js";
 import { crossOff, crossOffArrived, lostPhotos } from "./unsent.js";
 
@@ -27,8 +29,9 @@ import { crossOff, crossOffArrived, lostPhotos } from "./unsent.js";
 export function Screen({ title, subtitle, isFirst, problem, options, buttons, children }) {
   const waiting = useChanges().filter((change) => !change.isConfirmed);
   const refused = waiting.find(isRefused);
+  const isStranded = refused && (refused.problem?.status === 404 || (refused.kind === "open" && refused.problem?.isRefusal)) && unsentPhotos(refused.visit).length > 0;
   const giveUp = () => {
-    const lost = waiting.filter((change) => (refused?.kind === "open" ? change.visit === refused.visit : change === refused));
+    const lost = waiting.filter((change) => (refused?.kind === "open" || isStranded ? change.visit === refused?.visit : change === refused));
     if (confirm(texts.reallyDiscard)) for (const change of lost) settle(change, false);
   };
   return html`<header class="top">
@@ -40,14 +43,15 @@ export function Screen({ title, subtitle, isFirst, problem, options, buttons, ch
     <main class="stack"><${Losses} />${children}</main>
     <footer class="bottom">
       <div class="stack" role="status">
-        ${refused &&
+        ${refused && location.hash !== path`#new=${refused.visit}` &&
         html`<div class="notice bad stack">
-          <p>${texts.refused[refused.kind]}<small lang="en">${refused.problem?.message}</small></p>
+          <p>${isStranded && refused.kind !== "open" ? texts.visitGone : html`${texts.refused[refused.kind]}<small lang="en">${refused.problem?.message}</small>`}</p>
+          ${isStranded && html`<button class="primary" onClick=${() => location.assign(path`#new=${refused.visit}`)}>${texts.toNewVisit}</button>`}
           <div class="choices">
             <button onClick=${() => retry(refused)}>${texts.retry}</button><button onClick=${giveUp}>${texts.discard}</button>
           </div>
         </div>`}
-        <${Sending} problem=${problem} />
+        <${Sending} problem=${isStranded ? undefined : problem} isFirst=${isFirst} />
       </div>
       ${options}
       <div class="choices">${buttons}</div>
@@ -56,17 +60,18 @@ export function Screen({ title, subtitle, isFirst, problem, options, buttons, ch
 
 /**
  * Says how far the outbox is, or why it is stuck.
- * @param {{problem?: Problem}} props
+ * @param {{problem?: Problem, isFirst?: boolean}} props
  */
-function Sending({ problem }) {
+function Sending({ problem, isFirst }) {
   const waiting = useChanges().filter((change) => !change.isConfirmed);
   const photos = waiting.filter((change) => change.kind === "photo");
   const unsaved = waiting.find((change) => change.unsaved)?.unsaved;
   const current = next();
   // A slow upload starves the other calls, so its progress counts for more than their failure.
   const trouble = current?.problem ?? (current?.progress ? undefined : problem);
-  const headline = access === "granted" ? trouble && cause(trouble) : `${texts.signedOut} ${whomToAsk()}`;
+  const headline = access === "granted" ? trouble && cause(trouble) : `${texts.signedOut} ${!hasCompany() ? whomToAsk() : isFirst ? "" : texts.signInLater}`;
   return html`${unsaved && html`<p class="notice bad">${texts[unsaved]} ${texts.keepOpen}</p>`}
+    ${access === "ended" && isFirst && hasCompany() && html`<a class="button" href="/signin" target=${unsaved && "_blank"}>${companyTexts.signIn}</a>`}
     ${headline
       ? html`<p class="notice warn">
           ${headline} ${photos.length > 0 && !unsaved && texts.photosWait(photos.length)}

@@ -143,12 +143,12 @@ async function send(change) {
 
 /**
  * Throws the problem, unless it is a conflict with an earlier attempt at the same change. The visit was then moved to
- * another store since, or another tab has shrunk the photo to other bytes. A photo that the server lacks counts as removed.
+ * another store since, or another tab has shrunk the photo to other bytes. What the server lacks counts as removed.
  * @param {Change} change
  * @param {Problem} problem
  */
 async function checkRepeated({ kind, visit, subject }, problem) {
-  if (problem.status === 404 && kind === "remove") return;
+  if (problem.status === 404 && (kind === "remove" || kind === "cancel")) return;
   if (problem.status !== 409 || (kind !== "open" && kind !== "photo")) throw problem;
   /** @type {{photos: {id: string}[]}} */
   const { photos } = await call(path`/v1/visits/${visit}/photos`).catch((other) => Promise.reject(other.status === 404 ? problem : other));

@@ -7,10 +7,11 @@ import { folded, searchFor } from "../common/search.js";
 import { access, person } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
 import { Dialog, Icon, Loading, useLoad, useSettled } from "../common/ui.js";
-import { newId } from "./camera.js";
+import { newId, timeOf } from "./camera.js";
 import { recall, remember, useCopy } from "./copies.js";
 import { enqueue } from "./outbox.js";
 import { Screen } from "./screen.js";
+import { movePhotos } from "./stranded.js";
 import { texts } from "./texts.js";
 
 /** @typedef {{store: string, name?: string, chain?: string, address?: string, city?: string}} Store */
@@ -52,16 +53,20 @@ export function storeName(number) {
 }
 
 /** The date where the phone is, such as 2026-12-28. */
-export function localDay(daysAhead = 0) {
-  const today = new Date(now());
+export function localDay(daysAhead = 0, time = now()) {
+  const today = new Date(time);
   return new Date(Date.UTC(today.getFullYear(), today.getMonth(), today.getDate() + daysAhead)).toISOString().slice(0, 10);
 }
 
-/** @param {Store} chosen */
-async function openVisit(chosen) {
+/**
+ * @param {Store} chosen
+ * @param {string} from A deleted visit whose photos and day it gets; may be empty.
+ */
+async function openVisit(chosen, from) {
   const visit = newId();
-  const json = { store: chosen.store, date: localDay() };
+  const json = { store: chosen.store, date: localDay(0, timeOf(from)) };
   await enqueue({ visit, kind: "open", method: "PUT", url: path`/v1/visits/${visit}`, json });
+  if (from) await movePhotos(from, visit);
   const stores = [chosen, ...recent().filter(({ store }) => store !== chosen.store)];
   // A number that she typed must not look like a known store next time.
   if (access === "granted" && "name" in chosen) keep(`stores ${person}`, stores.slice(0, RECENT_MAX));
@@ -71,8 +76,8 @@ async function openVisit(chosen) {
 /** @param {string} number */
 const plainNumber = (number) => folded(number).replace(/^0+/, "");
 
-/** @param {{hers: Store[], catalogue: Store[]}} props */
-export function StorePicker({ hers, catalogue }) {
+/** @param {{hers: Store[], catalogue: Store[], from: string}} props */
+export function StorePicker({ hers, catalogue, from }) {
   const [typed, setTyped] = useState("");
   const [isOpening, setOpening] = useState(false);
   const [isAsking, setAsking] = useState(false);
@@ -95,7 +100,7 @@ export function StorePicker({ hers, catalogue }) {
 
   const choose = (/** @type {Store} */ store) => {
     setOpening(true);
-    openVisit(store);
+    openVisit(store, from);
   };
   /** @type {(store: Store, name?: string, onClick?: () => void) => unknown} */
   const row = (store, name = store.name || store.store, onClick = () => choose(store)) =>

@@ -15,6 +15,7 @@ import { PhotoGrid, ScenePicker, currentPhotos, isBad, isSettled } from "./photo
 import { Screen } from "./screen.js";
 import { isRefused } from "./sender.js";
 import { storeName } from "./stores.js";
+import { discardAll } from "./stranded.js";
 import { texts } from "./texts.js";
 
 /** @import { Problem } from "../common/api.js" */
@@ -49,14 +50,14 @@ function useVisit(id, exists) {
       silenceMs: 25_000,
     });
   }, [exists]);
-  return { state: live.isGone ? undefined : (live.state ?? copy.value), problem: live.problem };
+  return { state: live.isGone ? undefined : (live.state ?? copy.value), problem: live.problem, isGone: live.isGone };
 }
 
 /** @param {{id: string}} props */
 export function Visit({ id }) {
   const changes = useChanges().filter((change) => change.visit === id);
   const opening = changes.find((change) => change.kind === "open");
-  const { state, problem } = useVisit(id, opening?.isConfirmed ?? !opening);
+  const { state, problem, isGone } = useVisit(id, opening?.isConfirmed ?? !opening);
   const [storing, setStoring] = useState(0);
   const [failures, setFailures] = useState(/** @type {string[]} */ ([]));
   const [dialog, setDialog] = useState("");
@@ -110,6 +111,12 @@ export function Visit({ id }) {
     setDialog("");
     save({ kind: "done", method: "POST", url: path`/v1/visits/${id}/done` });
   };
+  const cancel = async () => {
+    if (!confirm(texts.reallyCancel)) return;
+    discardAll(id);
+    await enqueue({ visit: id, kind: "cancel", method: "POST", url: path`/v1/visits/${id}/cancel` });
+    location.replace("#");
+  };
   /** @type {(subject: string, verdict: string, place?: number) => void} */
   const answer = (subject, verdict, place) => {
     const json = place ? { verdict, place, revision: report?.revision } : { verdict };
@@ -145,7 +152,7 @@ export function Visit({ id }) {
     ${!report && state?.visit.unknown_store && html`<p class="notice warn">${texts.unknownStore}</p>`}
     ${!isDone && state?.visit.state === "partial" && html`<p class="notice warn">${texts.leftOpen}</p>`}
     ${state?.visit.held_until && html`<p class="notice info">${texts.asleep(dayAndTime(state.visit.held_until))}</p>`}
-    ${isDone && (!report || unsettled.length > 0) &&
+    ${isDone && !isGone && (!report || unsettled.length > 0) &&
     html`<p class="notice info" role="status">${texts.reading(photos.length - unsettled.length, photos.length)}</p>`}
     ${report
       ? html`<${ReportView} report=${report} verdicts=${verdicts} onAnswer=${answer} onCorrected=${corrected} retakeButton=${retakeButton} addButton=${addButton} />`
@@ -153,6 +160,7 @@ export function Visit({ id }) {
         ? html`<${PhotoGrid} visit=${id} photos=${photos} storing=${storing} retakeButton=${retakeButton} onRemove=${isDone ? undefined : remove} />`
         : !problem && html`<${Loading} label=${texts.loading} height="12rem" />`}
     ${state && progress && !report && html`<${ReportView} isProgress report=${progress} verdicts=${verdicts} onAnswer=${answer} addButton=${addButton} />`}
+    ${!isDone && !isGone && !storing && (state?.visit.state !== "partial" || !photos.length) && html`<button class="plain" onClick=${cancel}>${texts.cancelVisit}</button>`}
     ${dialog === "share" && html`<${Share} visit=${id} onClose=${() => setDialog("")} />`}
     ${dialog === "bad" &&
     html`<${Dialog} title=${texts.badPhotos} closeLabel=${texts.close} onClose=${() => setDialog("")}>

@@ -1,6 +1,7 @@
 // The first screen: the rep's visits of the last two weeks.
 
 import { callAll, path, query } from "../common/api.js";
+import { CompanyHint } from "../common/company.js";
 import { longDate, percent, switchLanguage } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { signOut } from "../common/session.js";
@@ -25,12 +26,13 @@ export function Visits({ session }) {
   const opened = changes.filter((change) => change.kind === "open");
   /** @type {Visit[]} */
   const all = [...opened.map(({ visit, json }) => ({ id: visit, state: "open", ...json })), ...(value ?? [])];
-  const visits = [...new Map(all.map((visit) => [visit.id, visit])).values()];
+  const isGone = (/** @type {Visit} */ { id }) => changes.some(({ kind, visit }) => kind === "cancel" && visit === id);
+  const visits = [...new Map(all.map((visit) => [visit.id, visit])).values()].filter((visit) => !isGone(visit));
   visits.sort((one, other) => other.date.localeCompare(one.date) || other.id.localeCompare(one.id));
 
   const row = (/** @type {Visit} */ { id, store, store_name, date, state, findings }) => {
     const shown = waiting.some((change) => change.visit === id) ? "unsent" : state;
-    const { unanswered, score_at_least: score } = (shown === "complete" && findings) || {};
+    const { unanswered, undone, score_at_least: score } = (shown === "complete" && findings) || {};
     return html`<li key=${id}>
       <a class="card row spread" href=${path`#visit=${id}`}>
         <span class="name">
@@ -38,14 +40,15 @@ export function Visits({ session }) {
           ${findings && findings.of > 0 && html`<small>${stockText(findings)}</small>`}
         </span>
         <span class="badge ${toneOf(shown, findings)}">
-          ${unanswered ? texts.unanswered(unanswered) : texts.visitState[shown]}${typeof score === "number" && ` · ${percent(score)}`}
+          ${unanswered ? texts.unanswered(unanswered) : undone ? texts.undone(undone) : texts.visitState[shown]}${typeof score === "number" && ` · ${percent(score)}`}
         </span>
       </a>
     </li>`;
   };
-  const leave = () => confirm(`${texts.reallySignOut} ${waiting.length > 0 ? texts.waitsForYou : ""}`) && signOut(session);
+  const leave = () => confirm(`${session.connected ? texts.reallyLeave : texts.reallySignOut} ${waiting.length > 0 ? texts.waitsForYou : ""}`) && signOut(session);
   const buttons = html`<a class="button primary" href="#new"><${Icon} name="camera" />${texts.newVisit}</a>`;
   return html`<${Screen} isFirst title=${texts.visits} subtitle=${session.name} problem=${problem} buttons=${buttons}>
+    <${CompanyHint} session=${session} />
     ${visits.length > 0 && html`<ul class="stack">${visits.map(row)}</ul>`}
     ${value ? !visits.length && html`<p class="empty">${texts.noVisits}</p>` : !problem && html`<${Loading} label=${texts.loading} />`}
     <div class="row spread">

@@ -12,7 +12,8 @@ import { texts } from "./texts.js";
  * "3 found, 17 open, of 20"
  * @param {Stock} stock
  */
-export function stockText({ found, on_word = 0, missing, open, of }, words = texts.stock) {
+export function stockText({ found, on_word = 0, missing, open, of }) {
+  const words = texts.stock;
   const parts = [`${found - on_word} ${words.found}`, on_word && `${on_word} ${words.onWord}`, missing && `${missing} ${words.missing}`, open && `${open} ${words.open}`, `${words.of} ${of}`];
   return parts.filter(Boolean).join(", ");
 }
@@ -24,7 +25,7 @@ export function stockText({ found, on_word = 0, missing, open, of }, words = tex
  */
 export function toneOf(state, findings) {
   if (state === "working") return "info";
-  if (state !== "complete" || findings?.open || findings?.unanswered || findings?.on_word || findings?.part_of_shelf) return "warn";
+  if (state !== "complete" || findings?.open || findings?.unanswered || findings?.undone || findings?.on_word || findings?.part_of_shelf) return "warn";
   return typeof findings?.score_at_least === "number" ? "good" : "";
 }
 
@@ -144,4 +145,14 @@ export function Promotions({ report }) {
       })}
     </ul>
   </details>`;
+}
+
+/**
+ * One line above her tasks. The figures themselves come behind those.
+ * @param {{report: Report}} props
+ */
+export function Summary({ report }) {
+  const [stock, score] = [stockOf(report), report.figures.perfect_store_at_least];
+  const show = () => document.querySelector(".report .figures")?.scrollIntoView({ block: "center" });
+  return stock.of > 0 && html`<button class="link" onClick=${show}>${stockText(stock)}${typeof score === "number" && ` · ${percent(score)}`}</button>`;
 }

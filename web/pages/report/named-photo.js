@@ -15,7 +15,7 @@ const SIDE_LEAST = 16;
 
 /** @param {{report: Report, photo: number, list: PackList, canAdd: boolean, onTap: (pack: Pack) => void}} props */
 export function NamedPhoto({ report, photo, list, canAdd, onTap }) {
-  const [zoom, setZoom] = useState(1);
+  const [zoom, setZoom] = useState(0);
   // The centre, width and height of a missed pack.
   const [frame, setFrame] = useState(/** @type {number[] | undefined} */ (undefined));
   const view = useRef(/** @type {HTMLElement | null} */ (null));

@@ -1,6 +1,6 @@
 // Shows photos, parts of them, and pictures of products.
 
-import { path, request } from "../common/api.js";
+import { path, request, withPerson } from "../common/api.js";
 import { html, useState } from "../common/preact.js";
 import { Dialog, useLoad } from "../common/ui.js";
 import { texts } from "./texts.js";
@@ -83,11 +83,30 @@ export function MarkedPhoto({ url, size, box, zoom, isSmall }) {
   }
   if (!size?.width) return html`<img class="photo ${zoom}" src=${image} alt="" />`;
   const view = box && zoom ? around(box, size, zoom) : [0, 0, size.width, size.height];
-  const frame = box && `M${box[0]} ${box[1]}H${box[2]}V${box[3]}H${box[0]}Z`;
   return html`<svg class="photo ${zoom}" viewBox=${view.join(" ")} aria-hidden="true">
     <image href=${image} width=${size.width} height=${size.height} preserveAspectRatio="none" />
-    ${frame && html`<path class="halo" d=${frame} /><path class="mark" d=${frame} />`}
+    ${box && html`<${Mark} box=${box} />`}
   </svg>`;
+}
+
+/**
+ * A pack in a long list. The server cuts it out, so no whole photo is loaded.
+ * @param {{url?: string | null, size: {width: number, height: number}, box: Box}} props
+ */
+export function PackThumbnail({ url, size, box }) {
+  const [hasFailed, setFailed] = useState(false);
+  if (!url || !size.width || hasFailed) return html`<${MarkedPhoto} url=${url} size=${size} box=${box} zoom="pack" />`;
+  const part = around(box, size, "pack").map(Math.round);
+  return html`<span class="photo pack thumbnail">
+    <img loading="lazy" alt="" src=${withPerson(`${url}?size=tiny&part=${part}`)} onError=${() => setFailed(true)} />
+    <svg viewBox=${part.join(" ")} aria-hidden="true"><${Mark} box=${box} /></svg>
+  </span>`;
+}
+
+/** @param {{box: Box}} props */
+function Mark({ box }) {
+  const frame = `M${box[0]} ${box[1]}H${box[2]}V${box[3]}H${box[0]}Z`;
+  return html`<path class="halo" d=${frame} /><path class="mark" d=${frame} />`;
 }
 
 /**
@@ -124,6 +143,6 @@ export function ProductPicture({ report, sku }) {
 
 /** @param {{digest?: string}} props */
 export function Picture({ digest }) {
-  const { value: image, problem } = useImage(digest && path`/v1/pictures/${digest}`);
+  const { value: image, problem } = useImage(digest && path`/v1/pictures/${digest}?size=tiny`);
   return digest && !problem && html`<span class="product">${image && html`<img src=${image} alt="" />`}</span>`;
 }

@@ -2,7 +2,7 @@
 
 import { html, useRef, useState } from "../common/preact.js";
 import { Icon } from "../common/ui.js";
-import { Figures, NotChecked, Promotions, Shares } from "./checks.js";
+import { Figures, NotChecked, Promotions, Shares, Summary } from "./checks.js";
 import { Gaps } from "./gaps.js";
 import { Names } from "./names.js";
 import { MarkedPhoto, Picture, Place, ProductPicture, photoOf } from "./photos.js";
@@ -89,6 +89,7 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
   const [requests, gaps] = [list("requests", texts.requests, report.requests ?? [], card(request)), report.gaps ?? []];
   if (isProgress) return html`<div class="coverage">${shelves("main", "cooler")}${requests}</div>`;
   return html`<div class="report" data-revision=${report.revision}>
+    ${onAnswer && html`<${Summary} report=${report} />`}
     ${report.warnings.map((warning) => html`<p class="notice warn">${warning.text}</p>`)}
     ${report.checked_as !== undefined && html`<p class="notice warn">${texts.checkedAs(report.checked_as)}</p>`}
     ${report.sections?.photographed.some(({ scene, part }) => scene === "other" && !part) && html`<p class="notice info">${texts.notMainShelf}</p>`}

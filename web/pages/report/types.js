@@ -24,7 +24,7 @@
  * @typedef {{brand: string, material?: string, kind?: string, picture?: string, agreed: number, found: number,
  *   on_word?: number, places?: Region[], why_not_checked?: string}} DisplayCheck
  * @typedef {{found: number, on_word?: number, open: number, missing: number, of: number}} Stock Counts of must-stock products.
- * @typedef {Stock & {unanswered: number, part_of_shelf?: boolean, score_at_least: number | null}} Findings
+ * @typedef {Stock & {unanswered: number, undone?: number, part_of_shelf?: boolean, score_at_least: number | null}} Findings
  */
 
 /**

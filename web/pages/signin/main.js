@@ -2,12 +2,14 @@
 // and run their scripts.
 
 import { Problem, call } from "../common/api.js";
+import { canConnect, companyPage, companyTexts } from "../common/company.js";
 import { inviterOf, whomToAsk } from "../common/inviter.js";
 import { language, translated } from "../common/language.js";
 import { html, render, useState } from "../common/preact.js";
 import { askSession, signedIn } from "../common/session.js";
 import { keep } from "../common/storage.js";
-import { useLoad } from "../common/ui.js";
+import { Loading, useLoad } from "../common/ui.js";
+import { comeBack, company, goToProvider, isBack } from "./company.js";
 
 const texts = translated(
   {
@@ -17,6 +19,10 @@ const texts = translated(
     spent: "This link was used already, or has expired.",
     offline: "No connection. Try again.",
     goOn: "Go on as",
+    refused: "You are not signed in.",
+    paste: "Or paste your link, or your company’s address",
+    open: "Open",
+    again: "Begin again",
   },
   {
     title: "Anmelden",
@@ -25,22 +31,55 @@ const texts = translated(
     spent: "Dieser Link wurde schon benutzt oder ist abgelaufen.",
     offline: "Keine Verbindung. Bitte noch einmal versuchen.",
     goOn: "Weiter als",
+    refused: "Die Anmeldung ist fehlgeschlagen.",
+    paste: "Oder den Link oder die Adresse der Firma einfügen",
+    open: "Öffnen",
+    again: "Neu beginnen",
   },
 );
 
 const secret = location.hash.slice(1);
 
 async function signIn() {
-  await signedIn(await call("/v1/session", { method: "POST", json: { secret } }));
+  const session = await call("/v1/session", { method: "POST", json: { secret } });
+  await signedIn(session);
   keep("inviter", inviterOf(secret));
-  location.replace("/");
+  location.replace((await canConnect(session).catch(() => false)) ? companyPage(session.environment) : "/");
+}
+
+/** @param {{session?: import("../common/session.js").Session}} props */
+function Company({ session }) {
+  const [failure, setFailure] = useState(/** @type {Problem | undefined} */ (undefined));
+  const back = useLoad(async () => isBack && comeBack(), []);
+  const connects = session?.environment === company && !session?.connected && !["admin", "monitor"].includes(session?.role ?? "");
+  const problem = failure ?? back.problem;
+  const go = () => goToProvider(connects ? session : undefined).catch((error) => setFailure(Problem.from(error)));
+  if (isBack && !problem) return html`<${Loading} />`;
+  return html`${problem && html`<p class="notice warn" role="alert">${problem.isTemporary ? texts.offline : html`${texts.refused}<small lang="en">${problem.message}</small>`}</p>`}
+    <button class="primary" onClick=${isBack ? () => location.reload() : go}>
+      ${isBack ? texts.again : connects ? html`<span>${companyTexts.connect}: <bdi>${session?.name}</bdi></span>` : companyTexts.signIn}
+    </button>`;
+}
+
+/** An installed page may have storage of its own, and links open outside it. */
+function Paste() {
+  /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
+  const open = (event) => {
+    event.preventDefault();
+    const link = String(new FormData(event.currentTarget).get("link")).trim();
+    location.assign(link.slice(link.lastIndexOf("/signin")));
+  };
+  return html`<form class="stack" onSubmit=${open}>
+    <label class="field"><span>${texts.paste}</span><input name="link" type="url" required pattern=".*/signin.+" /></label><button>${texts.open}</button>
+  </form>`;
 }
 
 function SignIn() {
   const [{ isBusy, problem }, setState] = useState(/** @type {{isBusy?: boolean, problem?: Problem}} */ ({}));
   const canSignIn = secret !== "" && (problem?.isTemporary ?? true);
   // Reps keep the link, and open it again the next day. If this browser is still signed in, that should work.
-  const { value: session } = useLoad(askSession, [canSignIn]);
+  // On the way back from a provider, its answer could bring an earlier cookie back.
+  const { value: session, isLoading } = useLoad(async () => (isBack ? undefined : askSession()), [canSignIn]);
   const tapped = () => {
     setState({ isBusy: true });
     signIn().catch((error) => setState({ problem: Problem.from(error) }));
@@ -52,7 +91,10 @@ function SignIn() {
       ${problem && html`<p class="notice warn" role="alert">${problem.isTemporary ? texts.offline : texts.spent}</p>`}
       ${canSignIn
         ? html`<p>${texts.once}</p><button class="primary" disabled=${isBusy} onClick=${tapped}>${texts.title}</button>`
-        : html`<p>${!secret && texts.how} ${whomToAsk(inviterOf(secret))}</p>`}
+        : company
+          ? !isLoading && html`<${Company} session=${session} />`
+          : html`<p>${!secret && texts.how} ${whomToAsk(inviterOf(secret))}</p>`}
+      ${!canSignIn && matchMedia("(display-mode: standalone)").matches && html`<${Paste} />`}
       ${session && html`<a class="button" href="/"><span>${texts.goOn} <bdi>${session.name}</bdi> · <bdi>${session.environment}</bdi></span></a>`}
     </div>
   </main>`;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::StatusCode;
-use rebound_api::text::time_opt;
+use rebound_api::text::{text_opt, time_opt};
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -19,7 +19,8 @@ const PAGE_MAX: u32 = 1_000;
 pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_people))
-        .routes(routes!(revoke_person))
+        .routes(routes!(revoke_person, rename_person))
+        .routes(routes!(forget_person))
         .routes(routes!(create_link))
         .routes(routes!(create_token))
         .routes(routes!(revoke_token))
@@ -35,6 +36,13 @@ struct PersonPage {
 /// A person or a program.
 #[derive(Serialize, ToSchema)]
 struct Person {
+    /// Identifies her for good. Routes take it in the place of her name.
+    id: Option<String>,
+    /// What the audit log calls her.
+    handle: String,
+    /// Her account at the provider: `confirmed`, `refused`, `lapsed` if it was not confirmed in time, or `unchecked` if the
+    /// provider gave no refresh token. Null: she has none.
+    account: Option<String>,
     name: String,
     role: String,
     revoked: bool,
@@ -75,12 +83,6 @@ impl From<v1::SecretInfo> for PersonSecret {
     }
 }
 
-/// The environment in which the caller acts.
-async fn environment(caller: &Caller) -> Result<String, Problem> {
-    let who = caller.access().who_am_i(v1::WhoAmIRequest::default()).await?;
-    Ok(who.into_inner().environment)
-}
-
 /// Lists the environment's people by name. Operators do not see admins and monitors.
 #[utoipa::path(get, path = "/v1/people", tag = "people", params(Paging),
     responses((status = 200, description = "A page of at most 1 000 people.", body = PersonPage)))]
@@ -91,7 +93,7 @@ async fn list_people(caller: Caller, Query(paging): Query<Paging>) -> Result<Jso
         .holders(v1::HoldersRequest::default())
         .await?
         .into_inner();
-    let (environment, after) = (environment(&caller).await?, paging.cursor.unwrap_or_default());
+    let (environment, after) = (caller.acts_in().await?, paging.cursor.unwrap_or_default());
     let mut secrets: BTreeMap<String, Vec<PersonSecret>> = BTreeMap::new();
     for one in all.secrets {
         if one.environment == environment && !one.expired && !one.ended {
@@ -104,6 +106,9 @@ async fn list_people(caller: Caller, Query(paging): Query<Paging>) -> Result<Jso
     let next = (users.len() > limit).then(|| users[limit - 1].name.clone());
     let people = users.into_iter().take(limit).map(|one| Person {
         secrets: secrets.remove(&one.name).unwrap_or_default(),
+        id: text_opt(one.id),
+        handle: one.handle,
+        account: text_opt(one.account),
         name: one.name,
         role: one.role,
         revoked: one.revoked,
@@ -128,6 +133,8 @@ struct NewLink {
 }
 
 /// Creates a link that signs a person in once, and adds her if she is new.
+///
+/// A leaver's name adds a new person. Only her id lets the leaver in again.
 #[utoipa::path(post, path = "/v1/people/{name}/links", tag = "people", params(("name" = String, Path)),
     request_body = Option<NewLink>, responses((status = 201, description = "The link.", body = Link)))]
 async fn create_link(
@@ -176,7 +183,7 @@ async fn create_token(
 ) -> Result<(StatusCode, Json<Token>), Problem> {
     let request = v1::SetUserRequest {
         timeout_us: 0,
-        environment: environment(&caller).await?,
+        environment: caller.acts_in().await?,
         name,
         role: body.role,
         lasts_us: lasts_us(body.seconds)?,
@@ -198,10 +205,65 @@ async fn create_token(
 async fn revoke_person(caller: Caller, Path(name): Path<String>) -> Result<StatusCode, Problem> {
     let request = v1::RevokeUserRequest {
         timeout_us: 0,
-        environment: environment(&caller).await?,
+        environment: caller.acts_in().await?,
         name,
     };
     caller.access().revoke_user(request).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PersonName {
+    name: String,
+}
+
+/// Renames a person. Her access, her visits and her stores stay hers.
+#[utoipa::path(patch, path = "/v1/people/{name}", tag = "people", params(("name" = String, Path)), request_body = PersonName,
+    responses((status = 200, description = "Her new name.", body = PersonName)))]
+async fn rename_person(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(new): Json<PersonName>,
+) -> Result<Json<PersonName>, Problem> {
+    let request = v1::RenameUserRequest {
+        timeout_us: 0,
+        environment: caller.acts_in().await?,
+        name,
+        new_name: new.name,
+    };
+    Ok(Json(PersonName {
+        name: caller.access().rename_user(request).await?.into_inner().name,
+    }))
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Forgetting {
+    /// True: she need not be in the list of people. Apps and folders name reps who never sign in.
+    unlisted: Option<bool>,
+}
+
+/// Forgets a person for good. Her visits stay, under a pseudonym.
+///
+/// With her id it is safe to repeat.
+#[utoipa::path(post, path = "/v1/people/{name}/forget", tag = "people", params(("name" = String, Path)), request_body = Option<Forgetting>,
+    responses((status = 204, description = "No answer has her name any more.")))]
+async fn forget_person(
+    caller: Caller,
+    Path(name): Path<String>,
+    body: Option<Json<Forgetting>>,
+) -> Result<StatusCode, Problem> {
+    let unlisted = body.and_then(|body| body.unlisted).unwrap_or_default();
+    caller
+        .access()
+        .forget_user(v1::ForgetUserRequest {
+            timeout_us: 0,
+            environment: caller.acts_in().await?,
+            name,
+            unlisted,
+        })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

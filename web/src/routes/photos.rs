@@ -19,9 +19,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use smaller::PhotoSize;
-
-mod smaller;
+use super::smaller::{self, Smaller};
 
 use crate::language::Preferred;
 use crate::{Caller, Json, Path, Problem, Query, Routes};
@@ -77,6 +75,7 @@ pub(super) struct AboutPhoto {
         AboutPhoto,
     ),
     request_body(content(
+        (PhotoBytes = "application/octet-stream"),
         (PhotoBytes = "image/jpeg"),
         (PhotoBytes = "image/png"),
         (PhotoBytes = "image/webp"),
@@ -262,20 +261,12 @@ async fn list_photos(
     Ok(Json(VisitPhotos { photos }))
 }
 
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-struct WhichSize {
-    /// Asks for a small JPEG. A photo that the server cannot decode comes as it is.
-    #[param(inline)]
-    size: Option<PhotoSize>,
-}
-
 /// Get an uploaded photo
 #[utoipa::path(get, path = "/v1/visits/{id}/photos/{photo}", tag = "photos",
     params(
         ("id" = String, Path, description = "The visit's id"),
         ("photo" = String, Path, description = "The photo's id"),
-        WhichSize,
+        Smaller,
     ),
     responses(
         (status = 200, description = "The photo as it was sent, without its metadata", content(
@@ -288,15 +279,19 @@ struct WhichSize {
 async fn get_photo(
     caller: Caller,
     Path((visit, photo)): Path<(String, String)>,
-    Query(WhichSize { size }): Query<WhichSize>,
+    Query(wanted): Query<Smaller>,
 ) -> Result<Response, Problem> {
     let request = v1::GetUploadRequest {
         timeout_us: 0,
         visit,
         photo,
     };
-    if let Some(size) = size
-        && let Some(copy) = smaller::copy(&caller, request.clone(), size).await?
+    if let Some(copy) = smaller::copy(
+        &caller,
+        wanted,
+        UploadsClient::new(caller.channel()).get(request.clone()),
+    )
+    .await?
     {
         return Ok(([(CONTENT_TYPE, "image/jpeg")], copy).into_response());
     }

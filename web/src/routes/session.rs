@@ -26,7 +26,16 @@ pub(super) fn routes() -> Routes {
 
 /// Who the caller is.
 #[derive(Serialize, ToSchema)]
-struct Session {
+pub(super) struct Session {
+    /// Identifies her for good; null if the cluster has no record of her.
+    id: Option<String>,
+    /// What the audit log and the header `Rebound-Person` call her. It never changes.
+    handle: String,
+    /// True if her access depends on her account at the environment's provider.
+    connected: bool,
+    /// When she must sign in again, unless the provider confirms her before.
+    #[schema(format = DateTime)]
+    ends_at: Option<String>,
     name: String,
     /// `rep`, `reader`, `submitter`, `operator`, `monitor`, `admin`, or `guest` for the holder of a shared link.
     role: String,
@@ -89,13 +98,18 @@ fn cookie(caller: &Caller, value: &str, seconds: u64) -> [(header::HeaderName, S
 }
 
 /// Says who the caller is, and gives a session its renewed cookie.
-async fn describe(caller: &Caller) -> Result<Response, Problem> {
+pub(super) async fn describe(caller: &Caller) -> Result<Response, Problem> {
     let request = v1::WhoAmIRequest::default();
     let who = caller.access().who_am_i(request).await?.into_inner();
     let now = u64::try_from(jiff::Timestamp::now().as_second()).unwrap_or(0);
     let seconds = (who.expires_us / 1_000_000).saturating_sub(now);
     let renewed = text_opt(who.session).map(|session| cookie(caller, &session, seconds));
     let session = Session {
+        id: text_opt(who.id),
+        // A leader of an earlier release knows only names.
+        handle: text_opt(who.handle).unwrap_or_else(|| who.name.clone()),
+        connected: who.connected,
+        ends_at: time_opt(who.ends_us),
         name: who.name,
         role: who.role,
         environment: who.environment,

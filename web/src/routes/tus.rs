@@ -4,12 +4,16 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use http::{HeaderMap, Method, StatusCode};
+use prost::Message;
 use rebound_proto::limits::UPLOAD_BYTES_MAX;
 use rebound_proto::v1::uploads_client::UploadsClient;
 use rebound_proto::{UPLOAD_OFFSET_FIELD, v1};
+use serde::Deserialize;
 use tonic::{Code, Status};
 use utoipa_axum::routes;
 
@@ -21,6 +25,43 @@ const VERSION: &str = "1.0.0";
 const MEDIA_TYPE: &str = "application/offset+octet-stream";
 /// Most pieces of a body in one call to the leader. A piece has at most 64 KiB.
 const PIECES_MAX: usize = 8;
+/// Longest `Upload-Metadata`, in bytes. It becomes a part of the upload's address.
+const METADATA_BYTES_MAX: usize = 2_048;
+
+/// Lets a POST stand for another method, as tus demands for clients that lack PATCH.
+pub(super) async fn override_method(mut request: Request) -> Request {
+    let method = text(request.headers(), "x-http-method-override").and_then(|name| name.parse().ok());
+    if let Some(method) = method
+        && request.method() == Method::POST
+        && request.uri().path().starts_with("/v1/uploads/")
+    {
+        *request.method_mut() = method;
+    }
+    request
+}
+
+/// The query of an upload's address. With it, a new leader can take the upload from its start.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Origin {
+    /// The request that began the upload, and its `Upload-Metadata`. Both are in base64url.
+    photo: String,
+    metadata: String,
+}
+
+impl Origin {
+    fn request(&self, upload: String) -> v1::ResumeUploadRequest {
+        let photo = URL_SAFE_NO_PAD
+            .decode(&self.photo)
+            .ok()
+            .filter(|photo| !photo.is_empty());
+        v1::ResumeUploadRequest {
+            upload,
+            photo: photo.and_then(|photo| Message::decode(&photo[..]).ok()),
+            ..Default::default()
+        }
+    }
+}
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -81,23 +122,51 @@ async fn begin_upload(
         scene: scene.unwrap_or_default(),
         bytes: number(&headers, "Upload-Length")?,
     };
+    let metadata = text(&headers, "upload-metadata").unwrap_or_default();
+    if metadata.len() > METADATA_BYTES_MAX {
+        return Err(Problem::invalid(
+            "Upload-Metadata",
+            format!("Upload-Metadata may have {METADATA_BYTES_MAX} bytes"),
+        ));
+    }
+    let [photo, metadata] =
+        [&request.encode_to_vec(), metadata.as_bytes()].map(|bytes| URL_SAFE_NO_PAD.encode(bytes));
     let begun = UploadsClient::new(caller.channel()).begin(request).await;
-    let location = format!("/v1/uploads/{}", begun.map_err(problem)?.get_ref().upload);
+    let location = format!(
+        "/v1/uploads/{}?photo={photo}&metadata={metadata}",
+        begun.map_err(problem)?.get_ref().upload
+    );
     Ok((StatusCode::CREATED, [("location", location)]))
 }
 
 /// Ask where an upload goes on
+///
+/// Use the whole `Location`, with its query. After a change of leader or an idle hour, the upload goes on at byte 0.
 #[utoipa::path(head, path = "/v1/uploads/{upload}", tag = "photos", params(("upload" = String, Path)),
     responses(
         (status = 200, description = "See `Upload-Offset`. If it equals `Upload-Length`, the visit has the photo"),
-        (status = 404, description = "The upload has failed, was idle for an hour, or the leader has changed. Begin again"),
+        (status = 404, description = "The upload has failed. Begin again"),
     ))]
-async fn get_upload(caller: Caller, Path(upload): Path<String>) -> Result<impl IntoResponse, Problem> {
-    let progress = resume(&caller, &upload, None, Bytes::new()).await?;
-    Ok([
-        ("upload-offset", progress.offset),
-        ("upload-length", progress.bytes),
-    ])
+async fn get_upload(
+    caller: Caller,
+    Path(upload): Path<String>,
+    Query(origin): Query<Origin>,
+) -> Result<impl IntoResponse, Problem> {
+    let progress = resume(&caller, &origin.request(upload), None, Bytes::new()).await?;
+    let metadata = URL_SAFE_NO_PAD
+        .decode(origin.metadata)
+        .ok()
+        .and_then(|bytes| http::HeaderValue::try_from(bytes).ok());
+    let metadata = metadata
+        .filter(|value| !value.is_empty())
+        .map(|value| [("upload-metadata", value)]);
+    Ok((
+        metadata,
+        [
+            ("upload-offset", progress.offset),
+            ("upload-length", progress.bytes),
+        ],
+    ))
 }
 
 /// Send the next bytes of an upload
@@ -117,9 +186,11 @@ async fn get_upload(caller: Caller, Path(upload): Path<String>) -> Result<impl I
 async fn resume_upload(
     caller: Caller,
     Path(upload): Path<String>,
+    Query(origin): Query<Origin>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<impl IntoResponse, Problem> {
+    let upload = origin.request(upload);
     let mut offset = number(&headers, "Upload-Offset")?;
     if text(&headers, "content-type").is_some_and(|named| named != MEDIA_TYPE) {
         let why = format!("the body's type must be {MEDIA_TYPE}");
@@ -144,15 +215,14 @@ async fn resume_upload(
 
 async fn resume(
     caller: &Caller,
-    upload: &str,
+    upload: &v1::ResumeUploadRequest,
     offset: Option<u64>,
     content: Bytes,
 ) -> Result<v1::UploadProgress, Problem> {
     let request = v1::ResumeUploadRequest {
-        timeout_us: 0,
-        upload: upload.to_owned(),
         offset,
         content,
+        ..upload.clone()
     };
     let progress = UploadsClient::new(caller.channel()).resume(request).await;
     progress.map(tonic::Response::into_inner).map_err(problem)

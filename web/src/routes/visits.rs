@@ -21,6 +21,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(open_visit, get_visit, delete_visit))
         .routes(routes!(move_visit))
         .routes(routes!(close_visit))
+        .routes(routes!(cancel_visit))
         .merge(reports::routes())
         .merge(watch::routes())
 }
@@ -108,7 +109,20 @@ async fn move_visit(
     ))
 }
 
-/// Deletes a visit with its photos, reports, answers and facts.
+/// Cancels a visit that is still open or has no photos, such as one to the wrong store.
+///
+/// It is deleted, so a repetition gets 404. A rep may cancel her own.
+#[utoipa::path(post, path = "/v1/visits/{id}/cancel", tag = "visits", params(("id" = String, Path)),
+    responses((status = 204, description = "The visit is deleted.")))]
+async fn cancel_visit(caller: Caller, Path(visit): Path<String>) -> Result<StatusCode, Problem> {
+    caller
+        .shelf()
+        .cancel_visit(v1::DeleteVisitRequest { timeout_us: 0, visit })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Deletes a visit with its photos, reports, answers and facts, and what was learnt from it.
 ///
 /// Its id stays taken for 90 days. Safe to repeat. Needs the role `operator`.
 #[utoipa::path(delete, path = "/v1/visits/{id}", tag = "visits", params(("id" = String, Path)),

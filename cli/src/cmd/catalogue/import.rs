@@ -11,6 +11,7 @@ use rebound_console::output::{Align, Format, Out, Table, clean, counted};
 use rebound_pictures::Outcome;
 use rebound_shelf::catalogue::families::Proposal;
 use rebound_shelf::changes::{Change, between};
+use rebound_shelf::import::people::{listed_reps, unmatched_reps};
 use rebound_shelf::import::{
     BadRows, DateOrder, Draft, EmptyCells, Encoding, File, Kind, Options, TableReport, Warning,
 };
@@ -162,6 +163,13 @@ pub async fn run(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
         count: bad_rows.count,
         examples: Vec::new(),
     }));
+    let reps = listed_reps(&tables, &after);
+    // A leader of an earlier release lacks the call.
+    if !reps.is_empty()
+        && let Ok(names) = ctx.client().unmatched(&reps).await
+    {
+        warnings.extend(unmatched_reps(names));
+    }
     let mut view = ImportView {
         revision: None,
         tables,

@@ -203,7 +203,8 @@ async fn open(ctx: &mut Context, args: OpenArgs) -> Result<(), Failure> {
     };
     let opened = ctx.client().open_visit(request).await?;
     warn(ctx, &opened);
-    let VisitView { visit, state, .. } = show(ctx, opened)?;
+    let VisitView { visit, summary } = show(ctx, opened)?;
+    let state = summary.state.name();
     let note = if state == "open" {
         format!("Next: rebound visit add {visit} PHOTO… --recogniser NAME   rebound visit close {visit}")
     } else {
@@ -312,15 +313,16 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
     for view in views {
         let cells = [
             Some(view.visit.clone()),
-            view.store.clone(),
-            view.rep.clone(),
-            view.date.clone(),
-            Some(view.state.to_owned()),
-            view.findings
+            view.summary.store.clone(),
+            view.summary.rep.clone(),
+            view.summary.date.clone(),
+            Some(view.summary.state.name().to_owned()),
+            view.summary
+                .findings
                 .and_then(|all| all.score_at_least)
                 .map(|score| texts.percent(score)),
-            view.report.map(|revision| revision.to_string()),
-            view.findings.filter(|all| all.of > 0).map(|all| {
+            view.summary.report.map(|revision| revision.to_string()),
+            view.summary.findings.filter(|all| all.of > 0).map(|all| {
                 texts.stock(MustStockCounts {
                     total: all.of,
                     present: all.found,
@@ -334,11 +336,11 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
         table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
     }
     out.table(&mut table)?;
-    for view in views.iter().filter(|view| !view.same_photos.is_empty()) {
+    for view in views.iter().filter(|view| !view.summary.same_photos.is_empty()) {
         out.line(&clean(&format!(
             "Visit {} shares a photo with {}.",
             view.visit,
-            view.same_photos.join(", ")
+            view.summary.same_photos.join(", ")
         )))?;
     }
     Ok(())

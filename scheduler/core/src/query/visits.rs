@@ -103,6 +103,11 @@ pub struct VisitView {
 }
 
 impl VisitView {
+    /// When its first photo came; 0: it has none.
+    pub fn begun_us(&self) -> u64 {
+        self.jobs.first().map_or(0, |job| job.job.opened.0)
+    }
+
     /// The number of the catalogue's newest revision; 0: there is none.
     pub fn catalogue(&self) -> u64 {
         self.catalogues.last().copied().unwrap_or(0)

@@ -36,6 +36,7 @@ impl Replica {
         self.must_run_at(added::since(command), NEW_FIELD)?;
         match command {
             Command::Document(part) => check_part(part),
+            Command::Person { user, change } => change.check(user),
             Command::Visit(command) => command.check(),
             Command::Recogniser(command) => command.check(),
             Command::UserSet { .. } | Command::SecretAdd { .. } | Command::Delegated { .. } => {

@@ -3,6 +3,7 @@
 use rebound_core::query::AccessView;
 use rebound_core::reply::CommandError;
 use rebound_core::state::access::{Holder, Purpose, Revocation, Role, Secret, Subject, secret_id};
+use rebound_core::types::Time;
 use rebound_core::write::Revoke;
 use rebound_proto::v1;
 use rebound_tls::{EC2, fingerprint};
@@ -27,6 +28,14 @@ pub(super) async fn holders(
             .holders
             .retain(|one| one.role != role_name(Some(Role::Admin)));
     }
+    for holder in &mut listed.holders {
+        service.people(&holder.environment).show(&mut holder.by);
+    }
+    listed.secrets = listed
+        .secrets
+        .into_iter()
+        .map(|secret| with_names(service, secret))
+        .collect();
     Ok(listed)
 }
 
@@ -64,7 +73,7 @@ pub(super) async fn revoke_token(
     let what = Revocation::Secret(*found);
     service.write(call, request.timeout_us, Revoke { what }).await?;
     Ok(v1::RevokeTokenReply {
-        revoked: Some(secret_info(found, secret)),
+        revoked: Some(with_names(service, secret_info(found, secret))),
     })
 }
 
@@ -103,6 +112,7 @@ fn list(all: &AccessView, authority: Option<&str>, now_us: u64) -> v1::HoldersRe
             kind: "user".to_owned(),
             environment: environment.to_owned(),
             name: name.to_owned(),
+            handle: name.to_owned(),
             role: role_name(Some(Role::Admin)),
             ..Default::default()
         };
@@ -131,14 +141,35 @@ fn find<'a>(holders: &'a [(Subject, Holder)], subject: &Subject) -> Option<&'a H
     Some(&holders[at].1)
 }
 
-fn holder_info((subject, holder): &(Subject, Holder)) -> v1::Holder {
-    let (kind, environment, name) = names(subject);
+fn with_names(service: &Service, mut secret: v1::SecretInfo) -> v1::SecretInfo {
+    let people = service.people(&secret.environment);
+    people.show(&mut secret.name);
+    people.show(&mut secret.by);
+    secret
+}
+
+pub(super) fn holder_info((subject, holder): &(Subject, Holder)) -> v1::Holder {
+    let (kind, environment, handle) = names(subject);
+    let account = match holder.person.account.as_deref() {
+        None => "",
+        Some(account) if account.until.is_none() => "refused",
+        Some(_) if !holder.is_confirmed(Time(wall_us())) => "lapsed",
+        Some(account) if account.sealed.is_empty() => "unchecked",
+        Some(_) => "confirmed",
+    };
     v1::Holder {
         kind: kind.to_owned(),
         environment,
-        name,
+        id: holder.role.map(|_| holder.id()).unwrap_or_default(),
+        name: holder.name(&handle).to_owned(),
+        handle: if holder.person.is_forgotten {
+            String::new()
+        } else {
+            handle
+        },
+        account: account.to_owned(),
         role: role_name(holder.role),
-        revoked: holder.revoked,
+        revoked: holder.has_left(),
         made_us: holder.made.0,
         by: holder.by.clone(),
         expires_us: holder.until.map_or(0, |until| until.0),
@@ -181,8 +212,6 @@ fn role_name(role: Option<Role>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rebound_core::types::Time;
-
     use super::*;
 
     #[test]
@@ -195,6 +224,7 @@ mod tests {
             made: Time(10),
             by: "root".into(),
             until: Some(Time(70)),
+            person: Default::default(),
         };
         let secret = |purpose, made, expires, authority: &str| {
             let secret = Secret {

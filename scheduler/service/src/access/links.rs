@@ -15,7 +15,7 @@ use rebound_core::write::{SetSigningKey, SignIn, SignOut};
 use rebound_proto::v1;
 use rebound_tls::Who;
 
-use super::people::{parse_role, user_set};
+use super::people::parse_role;
 use super::{SECRET_LASTS, add_secret, since_1970};
 use crate::backend::tickets::{Grant, Ticket};
 use crate::backend::users::{core_role, hash, role_of};
@@ -55,14 +55,21 @@ pub(super) async fn create_link(
     } else {
         request.environment.as_str()
     };
-    let user = Subject::user(environment, name);
+    let people = service.current_people(call, timeout_us, environment).await?;
+    let handle = match role {
+        _ if is_unnamed => name.to_owned(),
+        Some(role) => service.handle_to_set(&people, name, role, true),
+        None => people.handle(name).to_owned(),
+    };
+    let handle = handle.as_str();
+    let user = Subject::user(environment, handle);
     // With the key in place now, all servers have it by the time the link is redeemed.
     signing_key(service, call, timeout_us).await?;
 
     let mut previous_role = None;
     let (role, bounds) = match call.principal() {
         Principal::Holder(Who::Client { role: own, .. })
-            if (environment, name) == (call.home(), call.actor()) =>
+            if (environment, handle) == (call.home(), call.actor()) =>
         {
             if role.is_some_and(|role| role != core_role(*own)) {
                 return Err(ApiError::invalid(
@@ -71,6 +78,14 @@ pub(super) async fn create_link(
                 ));
             }
             let holder = service.read(call, timeout_us, GetHolder(user.clone())).await?;
+            if holder
+                .as_ref()
+                .is_some_and(|holder| holder.person.account.is_some())
+            {
+                return Err(ApiError::denied(
+                    "sign in with your company's account on the other device",
+                ));
+            }
             (core_role(*own), bounds(call, holder.as_ref())?)
         }
         Principal::Holder(_) if is_unnamed => {
@@ -80,7 +95,13 @@ pub(super) async fn create_link(
             let holder = service
                 .check_manages(call, "Access/CreateLink", timeout_us, &user, role)
                 .await?;
-            let is_first_admin = (name, environment) == FIRST_ADMIN && holder.is_none();
+            if role.is_none() && holder.as_ref().is_some_and(Holder::has_left) {
+                return Err(ApiError::invalid(
+                    "name",
+                    "this person is revoked; her id and a role let her in again",
+                ));
+            }
+            let is_first_admin = (handle, environment) == FIRST_ADMIN && holder.is_none();
             // A caller who needs no credentials may do everything, and becomes a user with her first link.
             let role = role.or((is_unnamed && holder.is_none()).then_some(Role::Admin));
             let present = holder
@@ -89,8 +110,9 @@ pub(super) async fn create_link(
                 .or(is_first_admin.then_some(Role::Admin));
             // To record the first admin would end her certificate.
             if let Some(role) = role.filter(|role| !(is_first_admin && *role == Role::Admin)) {
-                let set = user_set(environment, name, role);
-                service.write_access(call, timeout_us, set).await?;
+                service
+                    .set_role(call, timeout_us, environment, handle, name, role)
+                    .await?;
                 previous_role =
                     present.filter(|old| *old != role && holder.is_none_or(|holder| !holder.revoked));
             }
@@ -109,7 +131,7 @@ pub(super) async fn create_link(
         base_url: service.host.web_url(),
         id: made.id,
         environment: environment.to_owned(),
-        name: name.to_owned(),
+        name: service.people(environment).name(handle).to_owned(),
         role: role_name(role),
         previous_role: previous_role.map(role_name).unwrap_or_default(),
     })
@@ -117,12 +139,17 @@ pub(super) async fn create_link(
 
 /// How the secret of a link for somebody else ends: a dot, and the inviter's name. So the page can say whom to ask, when
 /// the cluster has long forgotten the link. The names of the first admin and of local callers would tell a rep nothing.
-pub(super) fn inviter_suffix(call: &CallContext, purpose: &Purpose) -> Option<String> {
+pub(super) fn inviter_suffix(service: &Service, call: &CallContext, purpose: &Purpose) -> Option<String> {
     let inviter = Subject::user(call.home(), call.actor());
     let is_for_other = matches!(purpose, Purpose::Link(link) if link.user != inviter);
     let is_named =
         matches!(call.principal(), Principal::Holder(_)) && (call.actor(), call.home()) != FIRST_ADMIN;
-    (is_for_other && is_named).then(|| format!(".{}", URL_SAFE_NO_PAD.encode(call.actor())))
+    (is_for_other && is_named).then(|| {
+        format!(
+            ".{}",
+            URL_SAFE_NO_PAD.encode(service.people(call.home()).name(call.actor()))
+        )
+    })
 }
 
 pub(super) async fn sign_in(
@@ -240,7 +267,7 @@ pub(super) fn renew(service: &Service, call: &CallContext) -> Option<(String, Ti
 }
 
 /// A session that begins now.
-fn session(environment: String, name: String, role: Role, since: Time, bounds: Bounds) -> Ticket {
+pub(super) fn session(environment: String, name: String, role: Role, since: Time, bounds: Bounds) -> Ticket {
     let (expires, grants) = (Time(wall_us() + micros(SESSION_LASTS)), Grant::Session(role));
     Ticket {
         environment,
@@ -282,7 +309,11 @@ pub(super) fn lasts(asked: u64, default: u64, max: u64) -> Result<u64, ApiError>
 }
 
 /// The cluster's key. Makes one if there is none.
-async fn signing_key(service: &Service, call: &CallContext, timeout_us: u64) -> Result<SigningKey, ApiError> {
+pub(super) async fn signing_key(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+) -> Result<SigningKey, ApiError> {
     if let Some(key) = service.users.signing_key() {
         return Ok(key);
     }

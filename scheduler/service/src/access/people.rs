@@ -27,6 +27,7 @@ pub(super) fn parse_role(text: &str) -> Result<Role, ApiError> {
 pub(super) fn check_new_secret(
     call: &CallContext,
     request: &v1::SetUserRequest,
+    handle: &str,
     role: Role,
 ) -> Result<(), ApiError> {
     let is_bounded = match call.login() {
@@ -40,7 +41,7 @@ pub(super) fn check_new_secret(
         "an invitation gives a certificate, so you need one yourself; make a link or a token instead"
     } else if role == Role::Admin {
         "a browser's session makes no token of an admin; use the command line"
-    } else if (request.environment.as_str(), request.name.as_str()) == (call.home(), call.actor()) {
+    } else if (request.environment.as_str(), handle) == (call.home(), call.actor()) {
         "a new token of your own would outlast your present login; ask another operator or an admin"
     } else {
         return Ok(());
@@ -55,6 +56,7 @@ impl Service {
         for (_, secret) in &mut all.secrets {
             *secret = self.users.in_real_time(secret.clone());
         }
+        all.holders.retain(|(_, holder)| !holder.person.is_forgotten);
         if !is_admin(call) {
             let AccessView { holders, secrets } = &mut all;
             holders.retain(|(user, holder)| {

@@ -27,6 +27,7 @@ pub enum Failure {
     FileStore,
     FileSweep,
     Overload,
+    Provider,
     UploadSweep,
 }
 
@@ -38,6 +39,7 @@ impl Failure {
             Failure::DamagedCopy => ("damaged copies of files", 1),
             Failure::Delivery => ("reports whose delivery was given up", 1),
             Failure::Facts => ("failures to keep head office's facts", 3),
+            Failure::Provider => ("failed checks of people at a company's provider", 3),
             Failure::FileScrub => ("failed scrubs of the file store", 10),
             Failure::FileStore => ("failed calls of the file store", 10),
             Failure::FileSweep => ("failed sweeps of the file store", 10),

@@ -3,7 +3,7 @@
 //! the entry.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rebound_core::state::State;
@@ -13,6 +13,7 @@ use rebound_tls::{Certificate, REPLACED, Refusal, Role, Who};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
+use super::People;
 use super::tickets::{self, Grant, Ticket};
 use super::{FIRST_ADMIN, Host};
 use crate::principal::{Login, Principal};
@@ -25,6 +26,8 @@ const NO_TICKET: &str = "the session or the shared link has ended; ask for a new
 const USER_CHANGED: &str = "the certificate has ended: its user has got another role, or was revoked and added again; ask \
                             an admin for an invitation, and run `rebound login`";
 
+/// Begins the handle of a person whom a provider has brought.
+pub(crate) const PROVIDED: &str = "person-";
 /// Shortest pause between two checks of an open stream's certificate.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Shortest interval between two recorded uses of one token. Uses in between are not recorded.
@@ -66,6 +69,8 @@ struct Applied {
     secrets: BTreeMap<[u8; 32], Secret>,
     sign_outs: BTreeMap<Subject, SignOuts>,
     signing_key: Option<SigningKey>,
+    /// By environment, made when they are first needed.
+    people: Mutex<BTreeMap<String, Arc<People>>>,
 }
 
 impl Users {
@@ -100,6 +105,7 @@ impl Users {
         }
         let applied = Applied {
             changed: access.changed(),
+            people: Mutex::default(),
             cluster,
             members: state.members.iter().map(|(id, _)| id).collect(),
             last_member: state.meta().last_member,
@@ -119,6 +125,42 @@ impl Users {
         };
         *self.0.applied.write().unwrap_or_else(PoisonError::into_inner) = applied;
         self.0.changes.send_replace(());
+    }
+
+    /// The users of an environment.
+    pub fn people(&self, environment: &str) -> Arc<People> {
+        let known = self.read();
+        let mut all = known.people.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(people) = all.get(environment) {
+            return people.clone();
+        }
+        let holders = known
+            .holders
+            .range(Subject::user(environment, "")..)
+            .map_while(|(user, holder)| match user {
+                Subject::User { name, .. } if user.is_in(environment) => Some((name.clone(), holder.clone())),
+                _ => None,
+            });
+        let people = Arc::new(People::new(holders.collect(), known.changed));
+        // Callers may name any environment.
+        if !people.holders().is_empty() {
+            all.insert(environment.to_owned(), people.clone());
+        }
+        people
+    }
+
+    /// The environments that have such a user.
+    pub fn environments_where(&self, is_meant: impl Fn(&Holder) -> bool) -> BTreeSet<String> {
+        let environment = |(user, holder): (&Subject, &Holder)| match user {
+            Subject::User { environment, .. } if is_meant(holder) => Some(environment.clone()),
+            _ => None,
+        };
+        self.read().holders.iter().filter_map(environment).collect()
+    }
+
+    /// Tells of each change.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.0.changes.subscribe()
     }
 
     /// The version at which the cluster runs, as far as this server knows.
@@ -188,6 +230,9 @@ impl Users {
         if holder.revoked {
             return Err(format!("the access of this {kind} was revoked; ask an admin"));
         }
+        if !holder.is_confirmed(Time(super::wall_us())) {
+            return Err("your company's provider has not confirmed you; sign in there again".to_owned());
+        }
         // A certificate's serial number is the id of the log entry that ordered it, or 0 if no entry did. A certificate
         // with serial 0 counts only if its validity begins after `holder.made`, such as a user's last change of role.
         let is_current = match certificate.serial {
@@ -241,11 +286,11 @@ impl Users {
                 .is_some_and(|own| own.has_ended(ticket.since));
         let is_unchanged = |user: &Holder| match ticket.grants {
             Grant::Session(role) if user.role != Some(role) => false,
-            _ => !user.revoked && user.made <= ticket.since,
+            _ => !user.revoked && user.made <= ticket.since && user.is_confirmed(Time(super::wall_us())),
         };
         // A restore loses the users who were added after the backup. Their sessions would renew themselves for ever, and
         // nobody would see them. So only the tickets of those whom the state never knew need no user.
-        let needs_no_user = ticket.bounds.until.is_some()
+        let needs_no_user = (ticket.bounds.until.is_some() && !ticket.name.starts_with(PROVIDED))
             || ticket.since == Time(0)
             || (ticket.name.as_str(), ticket.environment.as_str()) == FIRST_ADMIN;
         time(ticket.expires) > SystemTime::now()
@@ -304,7 +349,9 @@ impl Users {
             return None;
         };
         let (holder, now) = (known.holders.get(user)?, SystemTime::now());
-        let is_valid = holder.accepts_secret(secret) && time(secret.expires) > now;
+        let is_valid = holder.accepts_secret(secret)
+            && holder.is_confirmed(Time(super::wall_us()))
+            && time(secret.expires) > now;
         let role = holder.role.filter(|_| is_valid)?;
         if secret.used.is_none_or(|used| time(used) + USED_EVERY < now) {
             record_use(hash);
@@ -365,217 +412,4 @@ fn time(at: Time) -> SystemTime {
 }
 
 #[cfg(test)]
-mod tests {
-    use rebound_core::command::{Command, Entry};
-    use rebound_core::state::Founder;
-    use rebound_core::types::{Caller, ClusterId, TraceId};
-    use rebound_core::version::ACCESS;
-    use rebound_tls::Name;
-
-    use super::*;
-
-    #[test]
-    fn an_expired_certificate_is_refused() {
-        let valid_until = |until| Certificate {
-            name: Name {
-                cluster: "c-1".into(),
-                who: Who::Server(2),
-            },
-            serial: 0,
-            from: UNIX_EPOCH,
-            until,
-        };
-        let (users, minute) = (Users::default(), Duration::from_secs(60));
-        assert_eq!(users.admits(&valid_until(SystemTime::now() + minute)), Ok(()));
-        let refused = users
-            .admits(&valid_until(SystemTime::now() - minute))
-            .unwrap_err();
-        assert!(refused.contains("expired"), "{refused}");
-    }
-
-    /// Applies a command to `state`, and shows the result to `users`.
-    fn apply(state: &mut State, users: &Users, command: Command) {
-        let index = state.applied() + 1;
-        let entry = Entry {
-            version: command.since(),
-            at: Time(crate::backend::wall_us().max(state.now().0 + 1)),
-            by: Caller::default(),
-            trace: TraceId::default(),
-            command,
-        };
-        state.apply(index, 1, Some(&entry)).reply.expect("it is applied");
-        users.update(state);
-    }
-
-    #[test]
-    fn a_token_ends_with_its_users_role() {
-        let (mut state, users) = (State::new(), Users::default());
-        let set = |role| Command::UserSet {
-            environment: "north".into(),
-            name: "ada".into(),
-            role,
-        };
-        let token = Command::SecretAdd {
-            hash: hash("secret"),
-            purpose: Purpose::Bearer(Subject::user("north", "ada")),
-            lasts: 3_600_000_000,
-            uses: 1,
-            authority: String::new(),
-        };
-        let upgrade = Command::FinalizeUpgrade { to: ACCESS };
-        for command in [upgrade, set(CoreRole::Reader), token, set(CoreRole::Reader)] {
-            apply(&mut state, &users, command);
-        }
-        assert!(users.bearer("secret", |_| {}).is_ok());
-        apply(&mut state, &users, set(CoreRole::Admin));
-        assert_eq!(users.bearer("secret", |_| {}), Err(NO_TOKEN.to_owned()));
-    }
-
-    #[test]
-    fn a_session_ends_with_its_time_its_token_and_its_user() {
-        use rebound_core::state::access::{Bounds, Revocation};
-
-        let (mut state, users) = (State::new(), Users::default());
-        let set = |role| Command::UserSet {
-            environment: "north".into(),
-            name: "ada".into(),
-            role,
-        };
-        let token = Command::SecretAdd {
-            hash: hash("secret"),
-            purpose: Purpose::Bearer(Subject::user("north", "ada")),
-            lasts: 3_600_000_000,
-            uses: 1,
-            authority: String::new(),
-        };
-        let key = SigningKey([1; 32]);
-        let upgrade = Command::FinalizeUpgrade {
-            to: rebound_core::version::WEB,
-        };
-        for command in [upgrade, set(CoreRole::Rep), token, Command::SetSigningKey { key }] {
-            apply(&mut state, &users, command);
-        }
-        let (since, later) = (state.now(), Time(state.now().0 + 3_600_000_000));
-        let session = |token, until| {
-            let ticket = Ticket {
-                environment: "north".into(),
-                name: "ada".into(),
-                since,
-                bounds: Bounds { token, until },
-                expires: later,
-                grants: Grant::Session(CoreRole::Rep),
-            };
-            ticket.expiring(later).sign(key)
-        };
-        let all = [
-            session(None, None),
-            session(Some(hash("secret")), None),
-            session(None, Some(Time(1))),
-        ];
-        let valid = || {
-            all.each_ref()
-                .map(|session| users.bearer(session, |_| {}).is_ok())
-        };
-        assert_eq!(valid(), [true, true, false]);
-        let what = Revocation::Secret(hash("secret"));
-        apply(&mut state, &users, Command::Revoke { what });
-        assert_eq!(valid(), [true, false, false]);
-        for role in [CoreRole::Reader, CoreRole::Rep] {
-            apply(&mut state, &users, set(role));
-            assert_eq!(valid(), [false; 3], "{role:?}");
-        }
-    }
-
-    #[test]
-    fn a_token_lasts_for_real_time_while_a_market_is_played() {
-        let (at, shows, hour) = (Time(crate::backend::wall_us()), Time(1_000), 3_600_000_000);
-        let users = Users::new(Some(PlayedClock { rate: 100, at, shows }));
-        let secret = Secret {
-            purpose: Purpose::Workers,
-            expires: Time(shows.0 + 100 * hour),
-            left: 1,
-            used: None,
-            made: shows,
-            by: String::new(),
-            authority: String::new(),
-        };
-        assert_eq!(users.in_real_time(secret).expires, Time(at.0 + hour));
-    }
-
-    #[test]
-    fn a_removed_server_is_refused() {
-        let (mut state, users) = (State::new(), Users::default());
-        let begin = Command::Begin {
-            cluster: ClusterId("c-1".into()),
-            cluster_version: ACCESS,
-            settings: Box::default(),
-            founders: vec![Founder::named(ReplicaId(1))],
-        };
-        let (new, replaces) = (Founder::named(ReplicaId(2)), None);
-        apply(&mut state, &users, begin);
-        apply(&mut state, &users, Command::MemberAdd { new, replaces });
-        assert_eq!(users.check_member(2), Ok(()));
-        apply(&mut state, &users, Command::MemberRemove { server: ReplicaId(2) });
-        let accepted = [1, 2, 3].map(|id| users.check_member(id).is_ok());
-        assert_eq!(accepted, [true, false, true], "server 3 may be new");
-        let certificate = Certificate {
-            name: Name {
-                cluster: "c-1".into(),
-                who: Who::Server(2),
-            },
-            serial: 0,
-            from: UNIX_EPOCH,
-            until: SystemTime::now() + Duration::from_secs(3600),
-        };
-        let ended = futures_util::FutureExt::now_or_never(users.await_invalid(&certificate));
-        assert_eq!(ended.as_deref(), Some("server 2 was removed from the cluster"));
-    }
-
-    /// After a restart, a server has its state from disk. It may then catch up by snapshots, without any entry.
-    #[test]
-    fn a_server_that_starts_again_knows_who_was_revoked() {
-        let mut state = State::new();
-        let (environment, name) = ("north".to_owned(), "ada".to_owned());
-        let commands = [
-            Command::FinalizeUpgrade { to: ACCESS },
-            Command::UserSet {
-                environment: environment.clone(),
-                name: name.clone(),
-                role: CoreRole::Reader,
-            },
-            Command::UserRevoke {
-                environment: environment.clone(),
-                name: name.clone(),
-            },
-        ];
-        let known = Users::default();
-        for (index, command) in (1..).zip(commands) {
-            let entry = Entry {
-                version: command.since(),
-                at: Time(index),
-                by: Caller::default(),
-                trace: TraceId::default(),
-                command,
-            };
-            state.apply(index, 1, Some(&entry)).reply.expect("it is applied");
-            state.take_changes();
-            let mut records = Vec::new();
-            state.dump(|key, value| records.push((key, value)));
-            known.update(&State::load(records.into_iter()).expect("it is whole"));
-        }
-        let certificate = Certificate {
-            name: Name {
-                cluster: "c-1".into(),
-                who: Who::Client {
-                    environment,
-                    role: Role::Reader,
-                    name,
-                },
-            },
-            serial: 2,
-            from: UNIX_EPOCH,
-            until: SystemTime::now() + Duration::from_secs(60),
-        };
-        assert!(known.admits(&certificate).unwrap_err().contains("revoked"));
-    }
-}
+mod tests;

@@ -117,6 +117,10 @@ fn each_role_has_its_calls() {
         "Access/RevokeToken",
         "Access/RevokeUser",
         "Access/SetUser",
+        "Access/RenameUser",
+        "Access/ForgetUser",
+        "Access/Unmatched",
+        "Access/SetProvider",
     ];
     let calls = |who: Principal| -> Vec<&str> {
         let may = |rule| rule != Rule::Anyone && allow(rule, &naming(&who, None)).is_ok();
@@ -131,8 +135,9 @@ fn each_role_has_its_calls() {
         all
     };
     let guest_may = sorted(&[&signed_in]);
-    let rep_may = sorted(&[&guest_may, &changing_visits]);
-    let reader_may = sorted(&[&guest_may, &overviews, &readers]);
+    let reading_visits = ["Access/GetProvider"];
+    let rep_may = sorted(&[&guest_may, &reading_visits, &changing_visits]);
+    let reader_may = sorted(&[&guest_may, &reading_visits, &overviews, &readers]);
     let submitter_may = sorted(&[&reader_may, &changing_visits, &submitters]);
     assert_eq!(calls(guest()), guest_may);
     assert_eq!(calls(ada(Role::Rep)), rep_may);

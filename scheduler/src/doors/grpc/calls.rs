@@ -81,6 +81,8 @@ pass_on! {
     close_visit(CloseVisitRequest) -> VisitReply;
     move_visit(MoveVisitRequest) -> VisitReply;
     delete_visit(DeleteVisitRequest) -> DeleteVisitReply;
+    cancel_visit(DeleteVisitRequest) -> DeleteVisitReply;
+    choose_recogniser(ChooseRecogniserRequest) -> ChooseRecogniserReply;
     get_visit(GetVisitRequest) -> VisitReply;
     visits(VisitsRequest) -> VisitsReply;
     report(ReportRequest) -> ReportReply;
@@ -113,6 +115,13 @@ pass_on! {
     create_link(CreateLinkRequest) -> LinkReply;
     sign_in(SignInRequest) -> SignInReply;
     sign_out(SignOutRequest) -> SignOutReply;
+    rename_user(RenameUserRequest) -> Holder;
+    forget_user(ForgetUserRequest) -> Holder;
+    unmatched(Names) -> Names;
+    get_provider(GetProviderRequest) -> ProviderReply;
+    set_provider(SetProviderRequest) -> ProviderReply;
+    begin_sign_in(BeginSignInRequest) -> BeginSignInReply;
+    finish_sign_in(FinishSignInRequest) -> SignInReply;
     share_report(ShareReportRequest) -> LinkReply;
     holders(HoldersRequest) -> HoldersReply;
     set_user(SetUserRequest) -> SetUserReply;

@@ -291,6 +291,15 @@ impl Draw {
 }
 
 impl Sample {
+    /// Gives each reviewer who is among the keys of `names` that name.
+    pub fn rename(&mut self, names: &std::collections::BTreeMap<String, String>) {
+        for reply in self.draws.iter_mut().flat_map(|draw| &mut draw.reply) {
+            if let Some(name) = names.get(&reply.by) {
+                reply.by.clone_from(name);
+            }
+        }
+    }
+
     /// Takes in a visit's new revision. What people have corrected there is no error of the facts any more.
     pub fn follow(&mut self, report: &Report, packs: &[ListedPack], catalogue: &Catalogue) {
         for draw in self

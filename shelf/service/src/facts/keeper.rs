@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::civil::Date;
-use rebound_insight::{Builder, Day, DayFiles, Days, Span, Stored, Table, export, files_to_merge, review};
+use rebound_insight::{Builder, Day, DayFiles, Days, Span, Stored, Table, export, files_to_merge};
 use rebound_service::backend::NodeError;
 use rebound_service::backend::incidents::{self, Failure};
 use rebound_service::documents::unless_damaged;
@@ -43,10 +43,11 @@ pub(super) struct Known {
 impl Facts {
     /// Keeps the facts of the last `days` days up to date. This server must lead.
     pub(crate) async fn lead(&self, reports: &Reports, days: u32) {
-        futures_util::future::join3(
+        futures_util::future::join4(
             self.keep_days(reports, days),
             self.keep_sums(),
             self.keep_samples(reports),
+            self.keep_forgetting(),
         )
         .await;
     }
@@ -172,7 +173,13 @@ impl Facts {
             let mut revised = BTreeMap::<Date, Vec<String>>::new();
             for (id, visit) in batch {
                 let report = self.report(environment, visit, &mut known).await?;
-                if let Some(report) = report.filter(|report| report.day >= oldest) {
+                if let Some(mut report) =
+                    report.filter(|report| report.day >= oldest && !report.is_abandoned())
+                {
+                    let people = self.users.people(environment);
+                    if people.is_forgotten(&report.rep) {
+                        people.show(&mut report.rep);
+                    }
                     builders.entry(report.day).or_default().add_report(&report);
                     if report.revision > 1 {
                         revised.entry(report.day).or_default().push(report.visit);
@@ -329,24 +336,18 @@ impl Facts {
             sample if day.has_answers() => sample?,
             sample => unless_lost(sample)?,
         };
-        let files = if day.copied {
-            None
-        } else {
-            Some(self.fetch(environment, date, &day.files).await?)
-        };
-        let tables = self.compute(move || {
-            let mut tables = Vec::new();
-            if let Some(files) = files {
-                let day = Day::open(&files)?;
-                for table in Table::ALL {
-                    tables.push((table.name(), export::parquet(&day, table)?));
-                }
-            }
-            tables.push((review::table::NAME, review::table::parquet(&sample)?));
-            Ok(tables)
-        });
-        for (table, content) in tables.await? {
-            let path = format!("insight/{}", export::path(table, environment, date));
+        let files = self
+            .fetch(environment, date, if day.copied { &[] } else { &day.files })
+            .await?;
+        let (names, owner) = (self.users.people(environment).renamed(), environment.to_owned());
+        let tables =
+            self.compute(move || export::Exported::new(date, &files, sample, &names)?.parquet(&owner));
+        for (path, content) in tables
+            .await?
+            .into_iter()
+            .skip(if day.copied { Table::ALL.len() } else { 0 })
+        {
+            let path = format!("insight/{path}");
             let copied = self.receivers.replace(&path, &content).await;
             copied.map_err(|error| ApiError::unavailable(&format!("{}: {}", error.why, error.detail)))?;
         }

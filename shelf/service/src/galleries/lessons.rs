@@ -13,7 +13,7 @@ use rebound_proto::v1;
 use rebound_service::backend::NodeError;
 use tokio::time::Instant;
 
-use super::{Galleries, Key, Pointer};
+use super::{Galleries, Key};
 
 /// The name of the leader's jobs.
 const JOB_NAME: &str = "learn lessons";
@@ -32,18 +32,11 @@ pub(super) struct Learning {
 }
 
 impl Galleries {
-    /// True if the claim is a visit's, and may use this gallery although it lacks lessons.
-    pub(super) async fn serves_meanwhile(
-        &self,
-        key: &Key,
-        claim: &v1::Claim,
-        pointer: &Pointer,
-    ) -> Result<bool, NodeError> {
+    /// True if the claim is a visit's, and may use the present gallery although it lacks lessons.
+    pub(super) async fn serves_meanwhile(&self, key: &Key, claim: &v1::Claim) -> Result<bool, NodeError> {
         let (environment, job) = (&key.0, JobId(claim.job));
         let is_visit = |view: JobView| label(&view.job.labels, VISIT_LABEL).is_some();
-        if pointer.basis.catalogue != self.documents.newest(environment, CATALOGUE).await?
-            || !self.job(environment, Some(job)).await?.is_some_and(is_visit)
-        {
+        if !self.job(environment, Some(job)).await?.is_some_and(is_visit) {
             return Ok(false);
         }
         self.learning

@@ -26,7 +26,7 @@ impl Pictures {
         view: &VisitView,
     ) -> Result<Vec<TaughtCrop>, NodeError> {
         let lessons = self.lessons(environment).await?;
-        let begun = view.jobs.first().map_or(0, |job| job.job.opened.0);
+        let begun = view.begun_us();
         let earlier = lessons.iter().filter(|(_, at)| *at < begun);
         Ok(earlier.map(|(crop, _)| crop.clone()).collect())
     }

@@ -13,6 +13,8 @@ pub struct Findings {
     on_word: u32,
     #[serde(default)]
     part: bool,
+    #[serde(default)]
+    undone: u32,
 }
 
 impl Findings {
@@ -25,6 +27,12 @@ impl Findings {
             ),
             on_word: stock.on_word,
             part: report.sections.has_part(),
+            undone: (report
+                .actions
+                .iter()
+                .filter(|action| action.answer.is_none())
+                .count()
+                + report.gaps.iter().filter(|gap| gap.answer.is_none()).count()) as u32,
         }
     }
 
@@ -40,6 +48,7 @@ impl From<Findings> for v1::VisitFindings {
             findings,
             on_word,
             part,
+            undone,
         }: Findings,
     ) -> v1::VisitFindings {
         let ([found, open, missing, unanswered], score_at_least) = findings;
@@ -52,6 +61,7 @@ impl From<Findings> for v1::VisitFindings {
             score_at_least,
             on_word,
             part_of_shelf: part,
+            undone,
         }
     }
 }

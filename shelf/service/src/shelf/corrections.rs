@@ -105,7 +105,7 @@ pub(super) async fn correct(
     teacher.plan.known = other_lessons(said, &new.id);
     teacher.commit().await?;
     service.reports.revise_soon(environment, visit).await;
-    Ok(lists::correction(&new))
+    Ok(lists::correction(&new, &service.people(environment)))
 }
 
 pub(super) async fn approve_correction(
@@ -130,7 +130,7 @@ pub(super) async fn approve_correction(
     let correction =
         correction.ok_or_else(|| missing(format!("such correction of visit {}", view.row.id)))?;
     correction.approved_by.get_or_insert(by.actor);
-    let approved = lists::correction(correction);
+    let approved = lists::correction(correction, &service.people(call.environment()));
     teacher.plan.known = other_lessons(&teacher.plan.said, &id);
     teacher.commit().await?;
     Ok(approved)
@@ -151,7 +151,7 @@ pub(super) async fn undo_correction(
         .await
     {
         Ok(view) => (!view.row.record.archived).then_some(view),
-        // What a correction has taught outlasts its visit.
+        // What a correction has taught outlasts a visit that has expired.
         Err(why) if may_undo && why.code == ErrorCode::NotFound => {
             let all = of_author(&service.documents, &by.environment, author_key_in(&id)).await?;
             if !all.iter().any(|one| one.id == id && one.visit == visit) {

@@ -2,6 +2,7 @@
 
 use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
+use rebound_service::backend::People;
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::catalogue::{Catalogue, Product, Store};
 use rebound_text::folded;
@@ -16,8 +17,9 @@ pub(super) async fn stores(
     call: &CallContext,
     request: v1::SearchRequest,
 ) -> Result<v1::StoresReply, ApiError> {
-    search(service, call, request, |catalogue, request| {
-        store_page(stores_matching(catalogue, request), request)
+    let people = service.people(call.environment());
+    search(service, call, request, move |catalogue, request| {
+        store_page(stores_matching(catalogue, request, &people), request, &people)
     })
     .await
 }
@@ -26,8 +28,12 @@ pub(super) async fn stores(
 pub(crate) fn stores_matching<'a>(
     catalogue: &'a Catalogue,
     request: &v1::SearchRequest,
+    people: &People,
 ) -> impl Iterator<Item = &'a Store> {
-    let (search, rep) = (folded(&request.search), request.rep.to_lowercase());
+    let (search, rep) = (
+        folded(&request.search),
+        (!request.rep.is_empty()).then(|| rep_of(people, &request.rep).to_lowercase()),
+    );
     let number = catalogue.store_number(&request.search).to_owned();
     catalogue.stores.iter().filter(move |one| {
         let texts = [
@@ -38,14 +44,27 @@ pub(crate) fn stores_matching<'a>(
             &one.address,
             &one.city,
         ];
-        (rep.is_empty() || one.rep.to_lowercase() == rep)
+        rep.as_ref()
+            .is_none_or(|rep| !rep.is_empty() && rep_of(people, &one.rep).to_lowercase() == *rep)
             && (one.store == number || has_words(texts, &search))
     })
+}
+
+/// The present name of the rep whom a list of stores names; empty if she is forgotten.
+pub(super) fn rep_of<'a>(people: &'a People, listed: &'a str) -> &'a str {
+    match people.listed(listed) {
+        Some((_, holder)) if holder.person.is_forgotten => "",
+        Some((handle, holder)) if holder.name(handle).to_lowercase() != listed.to_lowercase() => {
+            holder.name(handle)
+        }
+        _ => listed,
+    }
 }
 
 pub(crate) fn store_page<'a>(
     stores: impl Iterator<Item = &'a Store>,
     request: &v1::SearchRequest,
+    people: &People,
 ) -> v1::StoresReply {
     let (found, next) = page(
         stores.skip_while(|one| one.store <= request.after),
@@ -58,7 +77,7 @@ pub(crate) fn store_page<'a>(
         chain: one.chain.clone(),
         channel: one.channel.clone(),
         region: one.sales_region.clone(),
-        rep: one.rep.clone(),
+        rep: rep_of(people, &one.rep).to_owned(),
         address: one.address.clone(),
         city: one.city.clone(),
     });
@@ -167,8 +186,11 @@ mod tests {
                 limit,
                 ..Default::default()
             };
-            let v1::StoresReply { stores: found, next } =
-                store_page(stores_matching(&catalogue, &request), &request);
+            let v1::StoresReply { stores: found, next } = store_page(
+                stores_matching(&catalogue, &request, &People::default()),
+                &request,
+                &People::default(),
+            );
             let found: String = found.iter().map(|one| one.store.as_str()).collect();
             [found, next]
         };

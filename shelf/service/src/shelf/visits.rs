@@ -13,6 +13,7 @@ use rebound_core::state::visits::{
 };
 use rebound_core::types::JobId;
 use rebound_proto::v1;
+use rebound_service::backend::People;
 use rebound_service::documents::unless_damaged;
 use rebound_service::jobs::{has_begun, open_job};
 use rebound_service::{ApiError, CallContext, ErrorCode};
@@ -32,8 +33,9 @@ const FRESH_FINDINGS_MAX: usize = 16;
 pub(super) async fn open_visit(
     service: &ShelfService,
     call: &CallContext,
-    request: v1::OpenVisitRequest,
+    mut request: v1::OpenVisitRequest,
 ) -> Result<v1::VisitReply, ApiError> {
+    request.rep = service.people(call.environment()).handle(&request.rep).to_owned();
     if let Some(rep) = call.rep() {
         if !request.rep.is_empty() && request.rep != rep {
             return Err(ApiError::denied(
@@ -243,8 +245,10 @@ pub(super) async fn get_visit(
 pub(super) async fn visits(
     service: &ShelfService,
     call: &CallContext,
-    request: v1::VisitsRequest,
+    mut request: v1::VisitsRequest,
 ) -> Result<v1::VisitsReply, ApiError> {
+    let people = service.people(call.environment());
+    request.rep = people.sought(&request.rep).to_owned();
     let state = match v1::VisitState::try_from(request.state) {
         Ok(v1::VisitState::Unspecified) => None,
         Ok(v1::VisitState::Open) => Some(VisitState::Open),
@@ -314,7 +318,7 @@ pub(super) async fn visits(
     let visits = Vec::from_iter(rows.into_iter().map(|mut row| {
         let photos = GetVisitsWithPhotos(std::mem::take(&mut row.record.photo_hashes));
         let has_newer_answers = row.has_newer_answers;
-        let mut visit = message(row, index.catalogue());
+        let mut visit = message(row, index.catalogue(), &people);
         let lacks_findings = visit.report > 0 && visit.findings.is_none();
         let is_fresh = (has_newer_answers || lacks_findings) && fresh.next().is_some();
         async move {
@@ -388,12 +392,12 @@ async fn reply(
         recogniser: view.recogniser,
         visit: Some(v1::Visit {
             store_name: store_name.unwrap_or_default(),
-            ..message(view.row, index.catalogue())
+            ..message(view.row, index.catalogue(), &service.people(call.environment()))
         }),
     })
 }
 
-fn message(row: VisitRow, catalogue: &Catalogue) -> v1::Visit {
+fn message(row: VisitRow, catalogue: &Catalogue, people: &People) -> v1::Visit {
     let state = match row.state {
         VisitState::Open => v1::VisitState::Open,
         VisitState::Working => v1::VisitState::Working,
@@ -419,7 +423,13 @@ fn message(row: VisitRow, catalogue: &Catalogue) -> v1::Visit {
         score: row.record.score.map(|score| f64::from(score) / FULL_SCORE),
         name: row.record.name,
         store: row.record.store,
-        rep: row.record.rep,
+        rep: people.name(&row.record.rep).to_owned(),
+        rep_id: people
+            .holders()
+            .get(&row.record.rep)
+            .filter(|holder| !holder.person.is_forgotten)
+            .map(|holder| holder.id())
+            .unwrap_or_default(),
     }
 }
 

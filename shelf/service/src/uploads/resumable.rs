@@ -1,7 +1,7 @@
 //! Receives a photo in many calls, so that a client on a bad network goes on where it broke off.
 //!
 //! A load balancer gives each request to another server, so the parts meet at the leader. They are not replicated: after
-//! a failover the upload is unknown, and the client begins again. Only the answer to the last part promises anything.
+//! a failover the upload goes on at byte 0. Only the answer to the last part promises anything.
 
 use rebound_core::query::GetUploadUsage;
 use rebound_proto::v1::add_upload_request::Source;
@@ -12,10 +12,23 @@ use super::{add, check, receive};
 use crate::open_uploads::{Key, Progress, Receiver};
 use crate::service::ShelfService;
 
+/// No id of ours is longer.
+const ID_BYTES_MAX: usize = 24;
+
 pub(super) async fn begin(
     service: &ShelfService,
     call: &CallContext,
     photo: v1::CheckUploadRequest,
+) -> Result<v1::UploadProgress, ApiError> {
+    let upload = format!("{:x}{:08x}", service.host.wall_us(), service.host.random());
+    begin_as(service, call, photo, upload).await
+}
+
+async fn begin_as(
+    service: &ShelfService,
+    call: &CallContext,
+    photo: v1::CheckUploadRequest,
+    upload: String,
 ) -> Result<v1::UploadProgress, ApiError> {
     let bytes = photo.bytes;
     if bytes == 0 {
@@ -26,7 +39,6 @@ pub(super) async fn begin(
     }
     let compare_only = check(service, call, photo.clone()).await?.known;
     let receiver = receive::begin(service, call, compare_only).await?;
-    let upload = format!("{:x}{:08x}", service.host.wall_us(), service.host.random());
     let progress = Progress::Receiving(Box::new(receiver));
     service.open_uploads.insert(key(call, &upload), photo, progress)?;
     Ok(v1::UploadProgress {
@@ -42,6 +54,11 @@ pub(super) async fn resume(
     part: v1::ResumeUploadRequest,
 ) -> Result<v1::UploadProgress, ApiError> {
     let unknown = || ApiError::new(ErrorCode::NotFound, "there is no such upload; begin it again");
+    if let Some(photo) = part.photo.filter(|_| part.upload.len() <= ID_BYTES_MAX)
+        && service.open_uploads.get(&key(call, &part.upload)).is_none()
+    {
+        begin_as(service, call, photo, part.upload.clone()).await?;
+    }
     let Some(upload) = service.open_uploads.get(&key(call, &part.upload)) else {
         // A server that does not lead says so here.
         service.read(call, part.timeout_us, GetUploadUsage).await?;

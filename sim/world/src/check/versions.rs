@@ -61,6 +61,7 @@ fn brought_by(command: &Command) -> u16 {
         Command::Visit(one) if matches!(**one, VisitCommand::Move { .. } | VisitCommand::Delete { .. }) => 13,
         Command::Visit(_) | Command::Revoke { .. } => 8,
         Command::Environment(change) if change.add_places.len() + change.remove_places.len() > 0 => 8,
+        Command::Person { .. } => 16,
         Command::SignOut { .. } => 14,
         Command::Past(_) => 12,
         Command::Roll(_) => 10,

@@ -2,7 +2,9 @@
 
 use rebound_core::command::Command;
 use rebound_core::replica::Request;
-use rebound_core::state::access::{Bounds, Link, Purpose, Revocation, Role, SigningKey, Subject};
+use rebound_core::state::access::{
+    Bounds, Link, PersonChange, Purpose, Revocation, Role, SigningKey, Subject,
+};
 use rebound_core::types::Time;
 use rebound_sim::rng::Rng;
 
@@ -27,7 +29,7 @@ impl World {
         let delegated = |command| Command::Delegated {
             command: Box::new(command),
         };
-        let command = match rng.within(0, 16) {
+        let command = match rng.within(0, 20) {
             0..=3 => {
                 let user = Subject::user(&environment, &name);
                 let own = state.access().holder(&user).and_then(|holder| holder.role);
@@ -62,6 +64,23 @@ impl World {
                 user: Subject::user(&environment, &name),
                 session: Time(rng.within(1, NAMES)),
             },
+            16..=19 => {
+                let user = Subject::user(&environment, &format!("person {}", rng.within(1, 3)));
+                let name = format!("name {}", rng.within(1, 2));
+                let change = match rng.within(0, 5) {
+                    0..=2 => PersonChange::Add {
+                        name,
+                        role: Role::Rep,
+                        account: None,
+                    },
+                    3..=4 => PersonChange::Rename(name),
+                    _ => PersonChange::Forget,
+                };
+                Command::Person {
+                    user,
+                    change: Box::new(change),
+                }
+            }
             _ => Command::Revoke {
                 what: Revocation::Worker(format!("machine {}", rng.within(1, NAMES))),
             },

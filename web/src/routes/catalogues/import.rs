@@ -18,6 +18,7 @@ use rebound_pictures::{FoundPictures, Outcome, Source, add_uploaded, find_upload
 use rebound_proto::{document_parts, v1};
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX, Sizes};
 use rebound_shelf::changes::between;
+use rebound_shelf::import::people::{listed_reps, unmatched_reps};
 use rebound_shelf::import::pictures::is_picture;
 use rebound_shelf::import::{DateOrder, Draft, EmptyCells, Encoding, File, Kind, Options};
 use rebound_shelf::pack::pack;
@@ -304,6 +305,16 @@ async fn import(
         pictures = Some(add_pictures(caller, &mut lease, &mut draft.catalogue, found, !writes).await?);
         lease.run(|| draft.changes = between(&before, &draft.catalogue))?;
     }
+    let names = listed_reps(&draft.tables, &draft.catalogue);
+    // A leader of an earlier release lacks the call.
+    if !names.is_empty()
+        && let Ok(reply) = caller
+            .access()
+            .unmatched(v1::Names { timeout_us: 0, names })
+            .await
+    {
+        draft.warnings.extend(unmatched_reps(reply.into_inner().names));
+    }
     let has_changes = before != draft.catalogue;
     lease.run(|| drop((before, uploads)))?;
     if after != newest && revision(caller, newest, &mut lease).await? != draft.catalogue {
@@ -357,7 +368,7 @@ struct ProductPicture {
 /// This writes a revision of the catalogue. For many pictures, use one import.
 #[utoipa::path(put, path = "/v1/products/{sku}/picture", tag = "catalogues", params(("sku" = String, Path)),
     request_body(description = "A picture of at most 32 MiB.",
-        content((FileBytes = "image/jpeg"), (FileBytes = "image/png"), (FileBytes = "image/webp"))),
+        content((FileBytes = "application/octet-stream"), (FileBytes = "image/jpeg"), (FileBytes = "image/png"), (FileBytes = "image/webp"))),
     responses((status = 200, description = "The product has the picture.", body = ProductPicture)))]
 async fn put_product_picture(
     caller: Caller,

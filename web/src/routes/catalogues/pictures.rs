@@ -10,7 +10,8 @@ use rebound_proto::v1;
 use tonic::{Code, Status};
 use utoipa_axum::routes;
 
-use crate::{Caller, Path, Problem, Routes};
+use crate::routes::smaller::{self, Smaller};
+use crate::{Caller, Path, Problem, Query, Routes};
 
 /// Length of the parts in which a picture goes to the file store, in bytes.
 const PART_BYTES: usize = 256 << 10;
@@ -21,12 +22,25 @@ pub(super) fn routes() -> Routes {
 
 /// Reads a product's picture.
 #[utoipa::path(get, path = "/v1/pictures/{digest}", tag = "catalogues",
-    params(("digest" = String, Path, description = "The picture's SHA-256 in hex, as products and reports have it.")),
+    params(("digest" = String, Path, description = "The picture's SHA-256 in hex, as products and reports have it."), Smaller),
     responses((status = 200, description = "The picture. It never changes.", content(("image/jpeg"), ("image/png")))))]
-async fn get_picture(caller: Caller, Path(digest): Path<String>) -> Result<Response, Problem> {
+async fn get_picture(
+    caller: Caller,
+    Path(digest): Path<String>,
+    Query(wanted): Query<Smaller>,
+) -> Result<Response, Problem> {
     let request = v1::GetFileRequest { digest, claim: None };
-    let parts = caller.files().get(request).await?.into_inner();
-    let mut parts = parts.map_ok(|part| part.content);
+    let small = smaller::copy(&caller, wanted, caller.files().get(request.clone())).await?;
+    let mut parts = match small {
+        Some(copy) => stream::iter([Ok(Bytes::from(copy))]).boxed(),
+        None => caller
+            .files()
+            .get(request)
+            .await?
+            .into_inner()
+            .map_ok(|part| part.content)
+            .boxed(),
+    };
     let first = parts.try_next().await?.unwrap_or_default();
     let kind = match first[..] {
         [0xff, 0xd8, 0xff, ..] => "image/jpeg",

@@ -1,8 +1,6 @@
 //! The JSON of jobs. It has the fields of the command line's that an app needs, with ids as strings.
 
-use std::collections::BTreeMap;
-
-use rebound_api::jobs::{JobView, ResultView, TaskView};
+use rebound_api::jobs::{JobSummary, JobView, ResultView, TaskView};
 use rebound_proto::v1;
 use serde::Serialize;
 use serde_json::Value;
@@ -12,33 +10,13 @@ use utoipa::ToSchema;
 #[derive(Serialize, ToSchema)]
 pub(super) struct Job {
     id: String,
-    name: String,
-    environment: String,
-    /// A pushed version is named as `NAME@PREFIX`.
-    recogniser: String,
-    /// What the recogniser's program gets with each photo.
-    parameters: Option<Value>,
     /// `open`, `waiting`, `running`, `done` or `cancelled`. The last two are final.
     state: &'static str,
-    /// Number of photos. The next five numbers add up to it.
+    /// Number of photos. Each is waiting, running, succeeded, failed or cancelled.
     photos: u64,
-    waiting: u64,
     running: u64,
-    succeeded: u64,
-    failed: u64,
-    cancelled: u64,
-    /// Photos that had not ended at their deadline.
-    late: u64,
-    /// Why no worker takes the waiting photos.
-    waiting_for: Option<String>,
-    /// Cost of the machine time so far, in US dollars.
-    usd: f64,
-    priority: u32,
-    labels: BTreeMap<String, String>,
-    opened_at: Option<String>,
-    deadline_at: Option<String>,
-    expected_done_at: Option<String>,
-    ended_at: Option<String>,
+    #[serde(flatten)]
+    summary: JobSummary,
 }
 
 impl From<v1::Job> for Job {
@@ -46,26 +24,10 @@ impl From<v1::Job> for Job {
         let view = JobView::from(job);
         Job {
             id: view.job.to_string(),
-            name: view.name,
-            environment: view.environment,
-            recogniser: view.recogniser,
-            parameters: view.parameters,
             state: view.status,
             photos: view.tasks,
-            waiting: view.waiting,
             running: view.given,
-            succeeded: view.succeeded,
-            failed: view.failed,
-            cancelled: view.cancelled,
-            late: view.late,
-            waiting_for: view.waiting_for,
-            usd: view.usd,
-            priority: view.priority,
-            labels: view.labels,
-            opened_at: view.opened_at,
-            deadline_at: view.deadline_at,
-            expected_done_at: view.expected_done_at,
-            ended_at: view.ended_at,
+            summary: view.summary,
         }
     }
 }

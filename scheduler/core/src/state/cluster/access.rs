@@ -14,7 +14,7 @@
 //! [`Command::Enrol`]: crate::command::Command::Enrol
 //! [`Command::Expire`]: crate::command::Command::Expire
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -29,10 +29,12 @@ use crate::types::{EntryId, Index, InstanceId, Time};
 mod commands;
 mod delegation;
 mod links;
+mod people;
 mod revocation;
 mod sign_out;
 
 pub use links::{Bounds, Link, SigningKey};
+pub use people::{Account, Person, PersonChange, alias, with_ending};
 pub use revocation::{Revocation, secret_id};
 pub use sign_out::SignOuts;
 
@@ -63,7 +65,7 @@ impl Role {
 /// Who holds a certificate or a secret.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subject {
-    /// A person or a program. Users of the same name in two environments are different users.
+    /// A person or a program. `name` is her handle: see [`Person`]. Users of two environments are different users.
     User { environment: String, name: String },
     /// The agent on a machine, which joins under the machine's name.
     Worker { machine: String },
@@ -148,6 +150,9 @@ pub struct Holder {
     /// When the newest certificate expires, by the wall clock; `None`: not known.
     #[serde(with = "Added::<8, 55>")]
     pub until: Option<Time>,
+    /// Empty for a worker.
+    #[serde(with = "Added::<16, 60>")]
+    pub person: Person,
 }
 
 impl Holder {
@@ -220,6 +225,8 @@ pub struct Access {
     pub(crate) sign_outs: Table<Subject, SignOuts>,
     /// Workers that are not revoked, by the time of their last certificate.
     workers: BTreeSet<(Time, Subject)>,
+    /// The users whose [`Person`] has a name, by that name.
+    renamed: BTreeMap<Subject, Subject>,
     /// Secrets by the time at which they expire.
     ends: BTreeSet<(Time, [u8; 32])>,
     changed: Index,
@@ -232,6 +239,7 @@ impl Access {
             secrets: Table::new(secrets),
             sign_outs: Table::new(sign_outs),
             workers: BTreeSet::new(),
+            renamed: BTreeMap::new(),
             ends: BTreeSet::new(),
             changed: 0,
         }
@@ -278,6 +286,11 @@ impl Access {
 
     /// Records a user with a role, or a worker. The subject's certificates from before this entry become invalid.
     fn put_holder(&mut self, context: &Context, subject: &Subject, role: Option<Role>) {
+        let mut person = self
+            .holder(subject)
+            .map(|holder| holder.person.clone())
+            .unwrap_or_default();
+        person.account.take_if(|_| role.is_some_and(Role::spans_cluster));
         self.forget(context.index, subject);
         if role.is_none() {
             self.workers.insert((context.at, subject.clone()));
@@ -289,6 +302,7 @@ impl Access {
             made: context.at,
             by: context.by.actor.clone(),
             until: None,
+            person,
         };
         self.holders.insert(subject.clone(), holder);
     }
@@ -399,6 +413,7 @@ impl Access {
     /// so assume the last applied entry.
     pub(crate) fn reindex(&mut self, applied: Index) {
         (self.workers, self.ends) = (self.by_last_certificate(), self.by_end());
+        self.renamed = self.by_name();
         self.changed = applied;
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rebound_core::state::visits::{ASKED, VisitRef};
 use rebound_proto::v1;
+use rebound_service::backend::People;
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::correction::{Correction, Place};
@@ -34,9 +35,15 @@ pub async fn visit_packs(
         .ok_or_else(too_old)?;
     let (_, said) = read_list(&service.documents, environment, ASKED, visit).await?;
     let packs = Vec::from_iter(listed.packs.into_iter().map(pack));
+    let people = service.people(environment);
     Ok(v1::VisitPacksReply {
         products: products(&packs, &said.corrections, listed.index.catalogue()),
-        corrections: said.corrections.iter().rev().map(correction).collect(),
+        corrections: said
+            .corrections
+            .iter()
+            .rev()
+            .map(|made| correction(made, &people))
+            .collect(),
         packs,
     })
 }
@@ -46,20 +53,25 @@ pub async fn corrections(
     call: &CallContext,
     request: v1::CorrectionsRequest,
 ) -> Result<v1::CorrectionsReply, ApiError> {
+    let people = service.people(call.environment());
     let (documents, environment, key) = (
         &service.documents,
         call.environment(),
-        author_key(&request.author),
+        author_key(people.sought(&request.author)),
     );
-    let (authors, own, index) = tokio::try_join!(
+    let (mut authors, own, index) = tokio::try_join!(
         authors(documents, environment),
         of_author(documents, environment, &key),
         service.catalogues.newest_index(environment)
     )?;
+    authors
+        .iter_mut()
+        .for_each(|author| people.show(&mut author.name));
+    authors.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(v1::CorrectionsReply {
         authors,
         products: products(&[], &own, index.catalogue()),
-        corrections: own.iter().rev().map(correction).collect(),
+        corrections: own.iter().rev().map(|made| correction(made, &people)).collect(),
     })
 }
 
@@ -106,7 +118,7 @@ fn pack(one: ListedPack) -> v1::VisitPack {
     }
 }
 
-pub fn correction(one: &Correction) -> v1::Correction {
+pub fn correction(one: &Correction, people: &People) -> v1::Correction {
     let samples = one.samples.iter().map(|sample| v1::CorrectionSample {
         place: Some(pack_box(sample.place)),
         photo: sample.uri.clone(),
@@ -117,9 +129,11 @@ pub fn correction(one: &Correction) -> v1::Correction {
     v1::Correction {
         id: one.id.clone(),
         visit: one.visit.clone(),
-        by: one.by.clone(),
+        by: people.name(&one.by).to_owned(),
         at_us: one.at_us,
-        approved_by: one.approved_by.clone().unwrap_or_default(),
+        approved_by: people
+            .name(one.approved_by.as_deref().unwrap_or_default())
+            .to_owned(),
         label: one.label.name().to_owned(),
         sku: one.sku.clone(),
         added: one.adds,

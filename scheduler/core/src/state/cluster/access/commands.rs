@@ -50,9 +50,18 @@ impl State {
         let user = Subject::user(environment, name);
         validate::subject(&user)?;
         self.check_holder_limit(&user)?;
+        match self.access.holder(&user) {
+            None if self.access.called(environment, name).is_some() => {
+                return Err(super::people::name_in_use());
+            }
+            Some(holder) if holder.person.is_forgotten => {
+                return Err(invalid("name", "this person is forgotten for good"));
+            }
+            _ => {}
+        }
         let is_so = |holder: &Holder| !holder.revoked && holder.role == Some(role);
         if !self.access.holder(&user).is_some_and(is_so) {
-            self.access.put_holder(context, &user, Some(role));
+            self.renew_user(context, &user, role);
             context.emit(EnvId::default(), None, Fact::UserSet { user, role });
         }
         Ok(Reply::Done)
@@ -273,6 +282,7 @@ impl State {
             access.by_last_certificate(),
             "workers by their last certificate"
         );
+        assert_eq!(access.renamed, access.by_name(), "users by their names");
         for (subject, holder) in access.holders() {
             let is_user = matches!(subject, Subject::User { .. });
             assert_eq!(holder.role.is_some(), is_user, "{subject}");
@@ -307,7 +317,7 @@ impl State {
     }
 }
 
-fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
+pub(super) fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
     CommandError::Invalid {
         field,
         why: why.into(),

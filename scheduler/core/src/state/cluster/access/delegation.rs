@@ -36,6 +36,12 @@ impl State {
                 environment: of,
                 name,
             } => self.check_tenant(environment, &Subject::user(of, name))?,
+            Command::Person { user, change } if !change.role().is_some_and(Role::spans_cluster) => {
+                self.check_tenant(environment, user)?;
+                if self.access.holder(user).is_none() {
+                    self.room_for_user(environment)?;
+                }
+            }
             Command::SecretAdd { purpose, .. } => {
                 let user = purpose.subject().ok_or_else(only_admins)?;
                 // A monitor needs a link of her own to see the map.
@@ -60,9 +66,7 @@ impl State {
     }
 
     fn room_for_user(&self, environment: &str) -> Result<(), CommandError> {
-        let holders = &self.access.holders;
-        let own = holders.range(Subject::user(environment, "")..);
-        let own = own.take_while(|(user, _)| user.is_in(environment));
+        let (holders, own) = (&self.access.holders, self.access.users_of(environment));
         check_quota("users", own.count(), ENVIRONMENT_USERS_MAX)?;
         check_reserve(
             "users and workers before only admins add more",

@@ -52,6 +52,7 @@ impl State {
             made: context.at,
             by: context.by.actor.clone(),
             until: None,
+            person: Default::default(),
         };
         self.access.holders.insert(subject, holder);
         if let Some(worker) = session {

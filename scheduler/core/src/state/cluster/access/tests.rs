@@ -11,6 +11,7 @@ use crate::state::fleet::observations::MachineObservation;
 use crate::types::{Caller, LaunchId, Pool, SECOND, TraceId};
 use crate::version::{ACCESS, RESUME};
 
+mod people;
 mod web;
 
 const MINUTE: u64 = 60 * SECOND;
@@ -245,6 +246,7 @@ fn a_certificate_with_an_old_role_does_not_count() {
     assert!(!log.takes(&ada(), admin));
     let holder = log.state.access().holder(&ada()).cloned();
     let expected = Holder {
+        person: Person::default(),
         role: Some(Role::Reader),
         since: log.state.applied(),
         revoked: false,

@@ -8,7 +8,7 @@ use super::AuditRecord;
 use crate::command::{AuditedCall, Command, Part, SetQuota};
 use crate::reply::{CommandError, Reply};
 use crate::state::State;
-use crate::state::cluster::access::{Purpose, Revocation, Role, Subject, secret_id};
+use crate::state::cluster::access::{PersonChange, Purpose, Revocation, Role, Subject, secret_id};
 use crate::state::cluster::rolls::RollCommand;
 use crate::state::work::uploads::UploadCommand;
 use crate::state::work::visits::VisitCommand;
@@ -83,14 +83,7 @@ pub(super) fn of(
             name,
             role,
         } => {
-            let role = match role {
-                Role::Reader => "reader",
-                Role::Submitter => "submitter",
-                Role::Operator => "operator",
-                Role::Admin => "admin",
-                Role::Rep => "rep",
-                Role::Monitor => "monitor",
-            };
+            let role = role_word(*role);
             (
                 "user.set",
                 format!("user {name} of environment {environment} as {role}"),
@@ -114,6 +107,34 @@ pub(super) fn of(
         Command::Delegated { command } => return of(state, command, reply),
         Command::SignIn { hash } => ("link.redeem", format!("id {}", secret_id(hash))),
         Command::SignOut { user, .. } => ("session.end", holder(user)),
+        // The audit log forgets nothing, so it gets no further names.
+        Command::Person { user, change } => match &**change {
+            PersonChange::Add { role, .. } => {
+                ("user.set", format!("{} as {}", holder(user), role_word(*role)))
+            }
+            PersonChange::Rename(_) => ("user.rename", holder(user)),
+            PersonChange::Forget => ("user.forget", holder(user)),
+            PersonChange::Account { account: None, .. } => ("account.disconnect", holder(user)),
+            PersonChange::Account {
+                account: Some(account),
+                ..
+            } if account.until.is_none() => ("account.end", holder(user)),
+            PersonChange::Account {
+                after: None, role, ..
+            } => (
+                "account.sign-in",
+                format!("{} as {}", holder(user), role_word(*role)),
+            ),
+            PersonChange::Account { role, .. }
+                if state
+                    .access()
+                    .holder(user)
+                    .is_some_and(|holder| holder.made == state.now()) =>
+            {
+                ("user.set", format!("{} as {}", holder(user), role_word(*role)))
+            }
+            PersonChange::Account { .. } => return None,
+        },
         Command::Recogniser(command) => command.words(),
         Command::Revoke { what } => match what {
             Revocation::Worker(machine) => ("worker.revoke", format!("worker {machine}")),
@@ -180,7 +201,7 @@ fn meaning(part: &Part) -> Option<String> {
     let note = &part.finish.as_ref()?.note;
     Some(match part.name.split_once('/').unwrap_or((&part.name, "")) {
         ("catalogue", _) => ": the catalogue is replaced".to_owned(),
-        ("webhook", _) => format!(": {note}"),
+        ("webhook" | "provider", _) => format!(": {note}"),
         ("answers", visit) => format!(": an answer to an action of visit {visit}"),
         ("asked", visit) => format!(": an answer to a question of visit {visit}"),
         ("learnt", _) => ": the pictures that answers have taught are changed".to_owned(),
@@ -233,6 +254,17 @@ pub(super) fn audited_call(one: &AuditedCall) -> AuditRecord {
         what,
         refused: one.why.clone(),
         ..AuditRecord::default()
+    }
+}
+
+fn role_word(role: Role) -> &'static str {
+    match role {
+        Role::Reader => "reader",
+        Role::Submitter => "submitter",
+        Role::Operator => "operator",
+        Role::Admin => "admin",
+        Role::Rep => "rep",
+        Role::Monitor => "monitor",
     }
 }
 

@@ -132,6 +132,7 @@ impl State {
                 | Command::Sleep(_)
                 | Command::Roll(_)
                 | Command::Past(_)
+                | Command::Person { .. }
                 | Command::SignOut { .. } => return None,
             },
             Request::Drain { .. }
