@@ -180,10 +180,10 @@ function watchSilence(ms, other) {
 }
 
 /**
- * Makes a call, and returns its JSON; `null` for an answer without content.
+ * Makes a call, and returns its JSON; `null` for an answer without content. For an address that is data; else use {@link api}.
  * @param {string} url
  * @param {Options} [options]
- * @returns {Promise<any>}
+ * @returns {Promise<unknown>}
  */
 export async function call(url, options) {
   const response = await request(url, options);
@@ -191,17 +191,48 @@ export async function call(url, options) {
 }
 
 /**
- * Reads a list to its end, page by page.
- * @param {string} url With a query.
- * @param {string} field The field of a page that has its rows.
- * @param {number} [rowsMax] No further page is read once there are this many.
- * @returns {Promise<any[]>}
+ * The method and the address of a route.
+ * @template {Api.Route} R
+ * @param {R} route
+ * @param {Api.Params<R>} params Those that the path does not name make the {@link query}.
  */
-export async function callAll(url, field, rowsMax = Infinity) {
+export function endpoint(route, params) {
+  const [method, template] = route.split(" ");
+  const rest = /** @type {Parameters<typeof query>[0]} */ ({ ...params });
+  const filled = template.replace(/\{(\w+)\}/g, (_, name) => {
+    const value = String(rest[name]);
+    delete rest[name];
+    return encodeURIComponent(value);
+  });
+  return { method, url: filled + query(rest) };
+}
+
+/**
+ * A {@link call} that has the types of its route: `api("PUT /v1/visits/{id}/store", { id }, { json: { store } })`.
+ * @template {Api.Route} R
+ * @param {R} route
+ * @param {Api.Args<R, Omit<Options, "method" | "json" | "body">>} args
+ */
+export function api(route, ...[params, options]) {
+  const { method, url } = endpoint(route, /** @type {Api.Params<R>} */ (params));
+  // `request` takes a call that names its method for a change.
+  return /** @type {Promise<Api.Answer<R>>} */ (call(url, method === "GET" ? options : { ...options, method }));
+}
+
+/**
+ * Reads a list to its end, page by page.
+ * @template {Api.ListRoute} R
+ * @template Row
+ * @param {R} route
+ * @param {Api.Params<R>} params
+ * @param {(page: Api.Answer<R>) => Row[]} rowsOf
+ * @param {number} [rowsMax] No further page is read once there are this many.
+ */
+export async function apiAll(route, params, rowsOf, rowsMax = Infinity) {
   const rows = [];
   for (let cursor = ""; ; ) {
-    const page = await call(cursor ? url + path`&cursor=${cursor}` : url);
-    rows.push(...page[field]);
-    if (!(cursor = page.next) || rows.length >= rowsMax) return rows;
+    const page = /** @type {Api.Answer<R> & {next?: string | null}} */ (await call(endpoint(route, { ...params, cursor }).url));
+    rows.push(...rowsOf(page));
+    if (!(cursor = page.next ?? "") || rows.length >= rowsMax) return rows;
   }
 }

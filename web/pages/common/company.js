@@ -1,6 +1,6 @@
 // Signing in with a company's provider. A page goes there only after a tap, and never by itself.
 
-import { call, path } from "./api.js";
+import { api, path } from "./api.js";
 import { now } from "./clock.js";
 import { translated } from "./language.js";
 import { html } from "./preact.js";
@@ -26,7 +26,7 @@ export function companyPage(environment) {
  * @param {Session} session
  */
 export async function canConnect(session) {
-  return !session.connected && !["admin", "monitor"].includes(session.role) && Boolean((await call("/v1/environment/provider")).provider);
+  return !session.connected && !["admin", "monitor"].includes(session.role) && Boolean((await api("GET /v1/environment/provider")).provider);
 }
 
 /**

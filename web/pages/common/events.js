@@ -49,8 +49,10 @@ export function watch(url, { stateUrl, pollMs, silenceMs, onEvent, onProblem }) 
       const answer = isNeeded() && (await call(stateUrl, { signal, silenceMs }).catch(Problem.from));
       if (!isNeeded()) continue;
       source = answer instanceof Problem ? undefined : "poll";
-      (source ? onEvent : onProblem)(answer);
-      if (!source && !answer.isTemporary) await pause(10_000);
+      if (answer instanceof Problem) {
+        onProblem(answer);
+        if (!answer.isTemporary) await pause(10_000);
+      } else onEvent(answer);
     }
   }
 

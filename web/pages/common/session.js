@@ -3,11 +3,11 @@
 // All tabs share the cookie and the storage. A tab keeps the person for whom it was loaded, and names her in each request.
 // `localStorage` says who is signed in now, so every tab learns of a change at once, also without a network.
 
-import { Problem, actFor, call } from "./api.js";
+import { Problem, actFor, api } from "./api.js";
 import { useEffect, useState } from "./preact.js";
 import { keep, kept, transact } from "./storage.js";
 
-/** @typedef {{name: string, handle?: string, role: string, environment: string, visit: string | null, connected?: boolean, ends_at?: string | null}} Session */
+/** @typedef {Api.Lacking<Api.Schemas["Session"], "handle" | "connected">} Session */
 /** @typedef {"granted" | "ended" | "left"} Access `ended`: the server refuses her. `left`: somebody else may hold the phone. */
 
 const SESSION = "/v1/session";
@@ -90,8 +90,8 @@ export function signedIn(session) {
 export async function askSession(silenceMs = 20_000) {
   const { signal } = asking;
   try {
-    if (kept(SIGNED_OUT)) await call(SESSION, { method: "DELETE", person: kept(SIGNED_OUT), signal, silenceMs });
-    const session = await call(SESSION, { signal, silenceMs });
+    if (kept(SIGNED_OUT)) await api("DELETE /v1/session", {}, { person: kept(SIGNED_OUT), signal, silenceMs });
+    const session = await api("GET /v1/session", {}, { signal, silenceMs });
     if (!session?.role) throw Problem.intercepted();
     if (personOf(kept(SIGNED_OUT)) === personOf(session)) throw new Problem(401, "You have signed out.");
     signedIn(session);
@@ -153,6 +153,6 @@ export async function signOut(session) {
   keep(SIGNED_OUT, { environment: session.environment, name: session.handle ?? session.name });
   await erased;
   // The next call of `askSession` tries again.
-  await call(SESSION, { method: "DELETE", signal: AbortSignal.timeout(2500) }).catch(() => {});
+  await api("DELETE /v1/session", {}, { signal: AbortSignal.timeout(2500) }).catch(() => {});
   location.reload();
 }

@@ -142,7 +142,7 @@ export function Confirm({ title, verb, onConfirm, onClose, children }) {
 
 /**
  * A link to pass on, as text and as a QR code.
- * @param {{link: {url: string, qr_svg: string}, label: string}} props
+ * @param {{link: Api.Schemas["Link"], label: string}} props
  */
 export function QrLink({ link, label }) {
   /** @param {{currentTarget: HTMLInputElement}} event */

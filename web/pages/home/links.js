@@ -1,11 +1,11 @@
 // What links for one person and for a list share.
 
-import { call, callAll, path } from "../common/api.js";
+import { api, apiAll } from "../common/api.js";
 import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 
-/** @typedef {{id: string | null, name: string, handle: string, role: string, revoked: boolean, account: string | null, secrets: {id: string, kind: string, expires_at: string, used_at: string | null}[]}} Person */
-/** @typedef {{url: string, qr_svg: string, expires_at: string}} Link */
+/** @typedef {Api.Schemas["Person"]} Person */
+/** @typedef {Api.Schemas["Link"]} Link */
 
 export const ROLES = ["rep", "reader", "submitter", "operator"];
 const HOURS = translated(
@@ -16,7 +16,7 @@ const TIME = new Intl.DateTimeFormat(translated("en-GB", "de"), { day: "numeric"
 
 /** @returns {Promise<Person[]>} */
 export function allPeople() {
-  return callAll("/v1/people?limit=1000", "people");
+  return apiAll("GET /v1/people", { limit: 1000 }, (page) => page.people);
 }
 
 /**
@@ -27,7 +27,7 @@ export function unusedLinks(person) {
   return (person?.secrets ?? []).filter(({ kind }) => kind === "link").sort((one, other) => other.expires_at.localeCompare(one.expires_at));
 }
 
-/** @param {{expires_at: string}} link */
+/** @param {Pick<Link, "expires_at">} link */
 export function endOf(link) {
   return TIME.format(new Date(link.expires_at));
 }
@@ -42,9 +42,9 @@ export function endOf(link) {
 export async function makeLink(name, role, fields, person) {
   // First, because that makes room if the environment has all the links that it may have.
   for (const { id } of fields.has("replace") ? unusedLinks(person) : []) {
-    await call(path`/v1/tokens/${id}`, { method: "DELETE" }).catch((problem) => problem.status === 404 || Promise.reject(problem));
+    await api("DELETE /v1/tokens/{id}", { id }).catch((problem) => problem.status === 404 || Promise.reject(problem));
   }
-  return call(path`/v1/people/${person?.id ?? name}/links`, { method: "POST", json: { role, seconds: Number(fields.get("hours")) * 3600 } });
+  return api("POST /v1/people/{name}/links", { name: person?.id ?? name }, { json: { role, seconds: Number(fields.get("hours")) * 3600 } });
 }
 
 /** @param {{label: string, role?: string}} props */

@@ -1,6 +1,6 @@
 // Invites a list of people: reads it, shows who gets a link, makes the links, and hands them over.
 
-import { Problem, call, path } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
@@ -8,9 +8,9 @@ import { Confirm, ProblemNotice } from "../common/ui.js";
 import { RoleField, Terms, allPeople, endOf, makeLink, unusedLinks } from "./links.js";
 
 /** @import { Link, Person } from "./links.js" */
-/** @typedef {{line: number, name: string, role: string, email: string, is_new: boolean}} Invitee */
-/** @typedef {{line: number, why: string}} Skipped */
-/** @typedef {{people: Invitee[], skipped: Skipped[], known: Map<string, Person>}} Preview */
+/** @typedef {Api.Schemas["Invitee"]} Invitee */
+/** @typedef {Api.Schemas["SkippedLine"]} Skipped */
+/** @typedef {Api.Schemas["PeoplePreview"] & {known: Map<string, Person>}} Preview */
 /** @typedef {SubmitEvent & {currentTarget: HTMLFormElement}} Submit */
 
 /** @param {{onClose: () => void}} props */
@@ -25,7 +25,7 @@ export function InviteList({ onClose }) {
     try {
       if (file.name && text.trim()) throw new Problem(400, translated("Give either lines or a file, not both.", "Bitte entweder Zeilen oder eine Datei angeben, nicht beides."));
       const body = file.name ? await file.arrayBuffer().catch(() => Promise.reject(new Problem(400, translated("The file has changed. Choose it again.", "Die Datei hat sich geändert. Bitte neu wählen.")))) : text;
-      const read = await call(path`/v1/imports/people/preview?role=${String(fields.get("role"))}`, { method: "POST", body });
+      const read = await api("POST /v1/imports/people/preview", { role: String(fields.get("role")) }, { body });
       setState({ preview: { ...read, known: new Map((await allPeople()).map((one) => [one.name, one])) } });
     } catch (error) {
       setState({ problem: Problem.from(error) });

@@ -1,6 +1,6 @@
 // The first page after signing in. A rep goes straight on to her visits.
 
-import { call } from "../common/api.js";
+import { api } from "../common/api.js";
 import { CompanyHint } from "../common/company.js";
 import { pagesOf, start } from "../common/frame.js";
 import { translated } from "../common/language.js";
@@ -54,7 +54,7 @@ function Home({ session }) {
 
 /** @param {{onClose: () => void}} props */
 function OtherDevice({ onClose }) {
-  const { value: link, problem } = useLoad(() => call("/v1/session/links", { method: "POST" }), []);
+  const { value: link, problem } = useLoad(() => api("POST /v1/session/links"), []);
   return html`<${Dialog} title=${translated("This link works once", "Dieser Link gilt einmal")} onClose=${onClose}>
     <${ProblemNotice} problem=${problem} />
     ${link ? html`<${QrLink} link=${link} label="Link" />` : !problem && html`<${Loading} height="17rem" />`}

@@ -1,6 +1,6 @@
 // Lets an environment's operator add, rename, revoke and forget its people.
 
-import { Problem, call, path } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { count } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
@@ -24,7 +24,7 @@ const ACCOUNTS = {
 
 /** @param {{session: Session, value?: Person[], problem?: Problem, reload: () => void, onList: () => void}} props */
 export function People({ session, value: people, problem, reload, onList }) {
-  const { value: company } = useLoad(() => call("/v1/environment/provider").catch(() => undefined), []);
+  const { value: company } = useLoad(() => api("GET /v1/environment/provider").catch(() => undefined), []);
   const [search, setSearch] = useState("");
   const [shown, setShown] = useState(STEP);
   const [inviting, setInviting] = useState(/** @type {{person?: Person} | null} */ (null));
@@ -100,7 +100,7 @@ export function People({ session, value: people, problem, reload, onList }) {
 
 /** @param {Form} props */
 function Rename({ name, id, onClose }) {
-  const rename = (/** @type {FormData} */ fields) => call(path`/v1/people/${id}`, { method: "PATCH", json: { name: String(fields.get("name")) } });
+  const rename = (/** @type {FormData} */ fields) => api("PATCH /v1/people/{name}", { name: id }, { json: { name: String(fields.get("name")) } });
   return html`<${Confirm} title=${translated(`Rename ${name}`, `${name} umbenennen`)} verb=${translated("Rename", "Umbenennen")} onConfirm=${rename} onClose=${onClose}>
     <label class="field"><span>${translated("New name", "Neuer Name")}</span><input name="name" required autocapitalize="none" defaultValue=${name} /></label>
     <p>${translated("She stays signed in, and keeps her visits and her stores.", "Die Person bleibt angemeldet und behält ihre Besuche und Märkte.")}</p>
@@ -109,7 +109,7 @@ function Rename({ name, id, onClose }) {
 
 /** @param {Form} props */
 function Revoke({ name, id, onClose }) {
-  return html`<${Confirm} title=${translated(`Revoke ${name}?`, `${name} sperren?`)} verb=${translated("Revoke", "Sperren")} onConfirm=${() => call(path`/v1/people/${id}`, { method: "DELETE" })} onClose=${onClose}>
+  return html`<${Confirm} title=${translated(`Revoke ${name}?`, `${name} sperren?`)} verb=${translated("Revoke", "Sperren")} onConfirm=${() => api("DELETE /v1/people/{name}", { name: id })} onClose=${onClose}>
     <p>${translated(
       "All browsers, tokens and certificates of this person lose access at once. Visits and reports stay.",
       "Alle Browser, Tokens und Zertifikate dieser Person verlieren sofort den Zugang. Besuche und Berichte bleiben.",
@@ -119,7 +119,7 @@ function Revoke({ name, id, onClose }) {
 
 /** @param {Form} props */
 function Forget({ name, id, onClose }) {
-  return html`<${Confirm} title=${translated(`Forget ${name}?`, `${name} vergessen?`)} verb=${translated("Forget", "Vergessen")} onConfirm=${() => call(path`/v1/people/${id}/forget`, { method: "POST" })} onClose=${onClose}>
+  return html`<${Confirm} title=${translated(`Forget ${name}?`, `${name} vergessen?`)} verb=${translated("Forget", "Vergessen")} onConfirm=${() => api("POST /v1/people/{name}/forget", { name: id })} onClose=${onClose}>
     <p>${translated(
       "She loses access, and her name leaves all visits, reports, figures and later exports. The stores’ figures stay. This cannot be undone.",
       "Die Person verliert den Zugang, und ihr Name verschwindet aus allen Besuchen, Berichten, Kennzahlen und späteren Exporten. Die Kennzahlen der Märkte bleiben. Das lässt sich nicht rückgängig machen.",

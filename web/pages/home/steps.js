@@ -1,6 +1,6 @@
 // A new environment's first steps. They are shown until all are done.
 
-import { call } from "../common/api.js";
+import { api } from "../common/api.js";
 import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { Icon, useLoad } from "../common/ui.js";
@@ -11,7 +11,7 @@ const UPLOAD = "/office#view=catalogue&upload=";
 
 /** @param {{people?: Person[], onInvite: () => void}} props */
 export function FirstSteps({ people, onInvite }) {
-  const { value } = useLoad(() => Promise.all([call("/v1/catalogues"), call("/v1/visits?limit=1")]), []);
+  const { value } = useLoad(() => Promise.all([api("GET /v1/catalogues"), api("GET /v1/visits", { limit: 1 })]), []);
   if (!value || !people) return null;
   const [{ catalogues }, { visits }] = value;
   const newest = catalogues.at(-1);

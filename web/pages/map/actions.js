@@ -1,10 +1,10 @@
 // What a reader may change from the map. The servers check each call; the page only leaves out what they would refuse.
 
-import { call, path } from "../common/api.js";
+import { api } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
 import { Confirm } from "../common/ui.js";
-import { read, tell } from "./view.js";
+import { shownEnvironment, tell } from "./view.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Frame, Job, Pool, Story, Worker } from "./types.js" */
@@ -24,27 +24,19 @@ const HOW_LONG = html`<label class="field"><span>For how long?</span>
 </label>`;
 
 /**
- * @param {string} name
- * @param {object} [json]
- */
-function fleet(name, json) {
-  return call(`/v1/fleet/${name}`, { method: "POST", json });
-}
-
-/**
  * @param {Frame} live
  * @returns {Action}
  */
 export function freezeOrThaw(live) {
   if (live.holds.some((hold) => hold.kind !== "shortage")) {
-    return { verb: "Thaw", title: "Thaw buying?", effect: "The cluster buys and releases machines again.", run: () => fleet("thaw") };
+    return { verb: "Thaw", title: "Thaw buying?", effect: "The cluster buys and releases machines again.", run: () => api("POST /v1/fleet/thaw") };
   }
   return {
     verb: "Freeze",
     title: "Freeze buying?",
     effect: "The cluster buys and releases no machines until somebody thaws it. Those that run go on, and photos may be late.",
     fields: WHY,
-    run: (fields) => fleet("freeze", { why: fields.get("why") }),
+    run: (fields) => api("POST /v1/fleet/freeze", {}, { json: { why: String(fields.get("why")) } }),
   };
 }
 
@@ -60,21 +52,21 @@ export async function actionFor(role, kind, id, story) {
   if (kind === "job" && ["submitter", "operator", "admin"].includes(role)) {
     const environment = story.links.find((link) => link.kind === "environment")?.id ?? "";
     const headers = { "Rebound-Environment": environment };
-    return ofJob(await call(path`/v1/jobs/${id}`, { headers }), headers);
+    return ofJob(await api("GET /v1/jobs/{id}", { id }, { headers }), headers);
   }
   if (role !== "admin" || (kind !== "worker" && kind !== "pool")) return undefined;
-  const { rows } = await read(`${kind}s`, { search: id, limit: 500 });
-  const row = rows.find((/** @type {{id: string}} */ row) => row.id === id);
-  return row && (kind === "worker" ? ofWorker(row) : ofPool(row));
+  const { rows } = await api(`GET /v1/map/${kind}s`, { environment: shownEnvironment(), search: id, limit: 500 });
+  const row = rows.find((row) => row.id === id);
+  return row && (kind === "worker" ? ofWorker(/** @type {Worker} */ (row)) : ofPool(/** @type {Pool} */ (row)));
 }
 
 /**
- * @param {Job} job
+ * @param {Api.Schemas["Job"]} job
  * @param {Record<string, string>} headers
  * @returns {Action | undefined}
  */
 function ofJob({ id, state, failed }, headers) {
-  const post = (/** @type {string} */ verb) => call(path`/v1/jobs/${id}/${verb}`, { method: "POST", headers });
+  const post = (/** @type {"cancel" | "retry"} */ verb) => api(`POST /v1/jobs/{id}/${verb}`, { id }, { headers });
   if (state !== "done" && state !== "cancelled") {
     const effect = "Its photos that have no result yet will get none. This cannot be undone.";
     return { verb: "Cancel job", title: `Cancel job ${id}?`, effect, run: () => post("cancel") };
@@ -93,10 +85,10 @@ function ofWorker({ id: worker, state, price }) {
   if (state === "serving") {
     const after = isBought ? "The cluster releases its machine." : "To bring it back, you must start its agent again.";
     const effect = `It finishes the photos that it works on, hands back the rest, and ends. ${after}`;
-    return { verb: "Drain", title: `Drain ${worker}?`, effect, run: () => fleet("drain", { worker }) };
+    return { verb: "Drain", title: `Drain ${worker}?`, effect, run: () => api("POST /v1/fleet/drain", {}, { json: { worker } }) };
   }
   if (state !== "draining" || isBought) return undefined;
-  return { verb: "Resume", title: `Resume ${worker}?`, effect: "It gets photos again.", run: () => fleet("resume", { worker }) };
+  return { verb: "Resume", title: `Resume ${worker}?`, effect: "It gets photos again.", run: () => api("POST /v1/fleet/resume", {}, { json: { worker } }) };
 }
 
 /**
@@ -105,14 +97,14 @@ function ofWorker({ id: worker, state, price }) {
  */
 function ofPool({ id: pool, state }) {
   if (state === "banned") {
-    return { verb: "Lift the ban", title: "Lift the ban?", effect: `The cluster may buy in ${pool} again.`, run: () => fleet("unban", { pool }) };
+    return { verb: "Lift the ban", title: "Lift the ban?", effect: `The cluster may buy in ${pool} again.`, run: () => api("POST /v1/fleet/unban", {}, { json: { pool } }) };
   }
   return {
     verb: "Ban",
     title: "Ban this pool?",
     effect: `The cluster buys nothing in ${pool} until the ban ends.`,
     fields: [WHY, HOW_LONG],
-    run: (fields) => fleet("ban", { pool, why: fields.get("why"), seconds: Number(fields.get("seconds")) }),
+    run: (fields) => api("POST /v1/fleet/ban", {}, { json: { pool, why: String(fields.get("why")), seconds: Number(fields.get("seconds")) } }),
   };
 }
 

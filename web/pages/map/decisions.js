@@ -1,9 +1,10 @@
 // Decisions about machines, in sentences.
 
+import { api } from "../common/api.js";
 import { clock, epoch, moment, price } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
 import { Dialog, Loading, ProblemNotice, useLoad } from "../common/ui.js";
-import { read, StoryLink } from "./view.js";
+import { StoryLink, shownEnvironment } from "./view.js";
 
 /** @import { Format } from "../common/format.js" */
 /** @import { Decision } from "./types.js" */
@@ -123,11 +124,11 @@ export function Decisions({ decisions }) {
 
 /** @param {{before: string, onOlder: (id: string) => void}} props */
 function Older({ before, onOlder }) {
-  const { value, problem } = useLoad(() => read("decisions", { before }), [before]);
+  const { value, problem } = useLoad(() => api("GET /v1/map/decisions", { environment: shownEnvironment(), before }), [before]);
   return html`<${Dialog} title="Older decisions" onClose=${() => onOlder("")}>
     <${ProblemNotice} problem=${problem} />
     ${value ? html`<${DecisionList} decisions=${value.decisions} />` : !problem && html`<${Loading} height="12rem" />`}
-    ${value?.more && html`<button key=${before} onClick=${() => onOlder(value.decisions.at(-1).id)}>Older</button>`}
+    ${value?.more && html`<button key=${before} onClick=${() => onOlder(value.decisions.at(-1)?.id ?? "")}>Older</button>`}
     ${value?.more === false && html`<p class="empty">The cluster keeps no older decisions.</p>`}
   <//>`;
 }

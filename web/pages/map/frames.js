@@ -1,10 +1,10 @@
 // The frame that the page shows: the live one, or that of a past moment.
 
-import { query } from "../common/api.js";
+import { api, endpoint } from "../common/api.js";
 import { watch } from "../common/events.js";
 import { useEffect, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
-import { read, rfc3339 } from "./view.js";
+import { rfc3339, shownEnvironment } from "./view.js";
 
 /** @import { Problem } from "../common/api.js" */
 /** @import { Frame } from "./types.js" */
@@ -20,8 +20,8 @@ export function useLive(environment) {
   const [state, setState] = useState(/** @type {{frame?: Frame, problem?: Problem}} */ ({}));
   useEffect(
     () =>
-      watch(`/v1/map/events${query({ environment })}`, {
-        stateUrl: `/v1/map/frame${query({ environment })}`,
+      watch(endpoint("GET /v1/map/events", { environment }).url, {
+        stateUrl: endpoint("GET /v1/map/frame", { environment }).url,
         pollMs: 1000,
         silenceMs: SILENCE_MS,
         onEvent: (frame) => setState({ frame }),
@@ -37,7 +37,7 @@ export function useLive(environment) {
  * @param {number | undefined} at
  */
 export function usePast(at) {
-  const load = async () => (at ? /** @type {Frame} */ (await read("frame", { at: rfc3339(at) })) : undefined);
+  const load = async () => (at ? await api("GET /v1/map/frame", { environment: shownEnvironment(), at: rfc3339(at) }) : undefined);
   const { value, problem } = useLoad(load, [at]);
   return at ? { frame: value, problem } : {};
 }

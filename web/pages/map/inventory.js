@@ -1,6 +1,6 @@
 // All that the cluster and its account hold. The leader asks every region for it, so it is loaded only on request.
 
-import { call, query } from "../common/api.js";
+import { api } from "../common/api.js";
 import { count, counted, dollars, epoch, moment, UNKNOWN } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
 import { Table } from "../common/table.js";
@@ -12,10 +12,7 @@ import { go } from "./view.js";
 
 /**
  * `scheduler/api/src/inventory.rs` explains each field.
- * @typedef {Record<"kind" | "id", string> & Record<"region" | "name" | "state" | "owner" | "build", string | null>
- *   & Record<"stray" | "estimated", boolean> & Record<"recognisers" | "drift", string[]>
- *   & {settings: Record<string, string>, usd_per_month: number | null}} Item
- * @typedef {{at: string, regions: string[], gaps: {words: string, own: boolean}[], items: Item[], days: string[]}} Listing
+ * @typedef {Api.Schemas["InventoryItem"]} Item
  */
 
 const TIMEOUT_MS = 60_000;
@@ -59,8 +56,7 @@ export function Inventory({ day }) {
 
 /** @param {{day: string}} props */
 function Day({ day }) {
-  /** @type {() => Promise<Listing>} */
-  const load = () => call(`/v1/inventory${query({ at: day === "now" ? "" : day })}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const load = () => api("GET /v1/inventory", { at: day === "now" ? "" : day }, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   const { value, problem } = useLoad(load, []);
   const [filter, setFilter] = useState("All");
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="24rem" label="Loading the inventory" />`;

@@ -1,9 +1,10 @@
 // Each machine as a mark on a canvas, by pool: round for spot, square for on demand.
 
+import { api } from "../common/api.js";
 import { color, useDark, useSize } from "../common/chart.js";
 import { count, counted, percent, price } from "../common/format.js";
 import { html, useLayoutEffect, useRef } from "../common/preact.js";
-import { go, read, StoryLink, tell } from "./view.js";
+import { StoryLink, go, shownEnvironment, tell } from "./view.js";
 
 /** @import { Frame, Pool } from "./types.js" */
 
@@ -68,8 +69,8 @@ export function Machines({ frame, isLive }) {
    * @param {number} offset
    */
   async function pick(pool, state, offset) {
-    const found = isLive && (await read("workers", { search: pool.id, state, offset, limit: 1 }).catch(() => null));
-    if (found?.rows?.length) tell("worker", found.rows[0].id);
+    const found = isLive && (await api("GET /v1/map/workers", { environment: shownEnvironment(), search: pool.id, state, offset, limit: 1 }).catch(() => null));
+    if (found && found.rows?.length) tell("worker", found.rows[0].id);
     else tell("pool", pool.id);
   }
   const showWorkers = () => showTable("workers");

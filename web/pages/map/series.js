@@ -1,9 +1,10 @@
 // The numbers of the charts. The server is asked once, and live frames are added here, so open pages cost it nothing more.
 
+import { api } from "../common/api.js";
 import { epoch } from "../common/format.js";
 import { useEffect, useMemo, useRef, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
-import { read, rfc3339 } from "./view.js";
+import { rfc3339, shownEnvironment } from "./view.js";
 
 /** @import { Frame } from "./types.js" */
 
@@ -33,7 +34,7 @@ export function useSeries(live, range, to) {
   const [pauses, setPauses] = useState(0);
   // A young cluster fills only a part of the range, and gets finer steps. They double as it grows older.
   const seconds = Math.min(range, SPAN_MIN * 2 ** Math.ceil(Math.log2(Math.max(1, (end - first) / SPAN_MIN))));
-  const load = async () => parse(await read("series", { seconds, to: to && rfc3339(to), points: POINTS }), now);
+  const load = async () => parse(await api("GET /v1/map/series", { environment: shownEnvironment(), seconds, to: to ? rfc3339(to) : undefined, points: POINTS }), now);
   const { value: loaded, problem } = useLoad(load, [seconds, to, pauses]);
   useEffect(() => loaded && setFirst(loaded.first), [loaded]);
 
@@ -53,7 +54,7 @@ export function useSeries(live, range, to) {
 }
 
 /**
- * @param {{first: string | null, at: number[], spot: Record<string, Column>}} answer The other fields are columns.
+ * @param {Api.Schemas["MapSeries"]} answer The other fields are columns.
  * @param {number} now
  * @returns {Series}
  */

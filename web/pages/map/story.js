@@ -1,12 +1,12 @@
 // The story of whatever was clicked, in a panel at the side.
 
+import { api } from "../common/api.js";
 import { html, useEffect } from "../common/preact.js";
 import { Dialog, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { ActionButton, actionFor } from "./actions.js";
 import { DecisionList, sentence } from "./decisions.js";
-import { go, read, tell } from "./view.js";
+import { go, shownEnvironment, tell } from "./view.js";
 
-/** @import { Story } from "./types.js" */
 /** @import { View } from "./view.js" */
 
 const REFRESH_MS = 2000;
@@ -15,7 +15,7 @@ const REFRESH_MS = 2000;
 export function StoryPanel({ view, role, seesCluster }) {
   const [, kind, id] = /^([^:]*):?(.*)$/s.exec(view.story) ?? [];
   async function load() {
-    const story = /** @type {Story} */ (await read("story", { kind, id }));
+    const story = await api("GET /v1/map/story", { environment: shownEnvironment(), kind, id });
     return { subject: view.story, story, action: await actionFor(role, kind, id, story) };
   }
   const { value, problem, isLoading, reload } = useLoad(load, [view.story]);

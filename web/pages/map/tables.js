@@ -1,10 +1,11 @@
 // Jobs, workers and pools as tables. They always show the present.
 
+import { api } from "../common/api.js";
 import { count, dollars, epoch, moment, percent, price, UNKNOWN } from "../common/format.js";
 import { html, useState } from "../common/preact.js";
 import { Table } from "../common/table.js";
 import { State } from "./machines.js";
-import { go, read, StoryLink } from "./view.js";
+import { StoryLink, go, shownEnvironment } from "./view.js";
 
 /** @import { Format } from "../common/format.js" */
 /** @import { Ask, Column } from "../common/table.js" */
@@ -73,14 +74,14 @@ const POOLS = [
 ];
 
 /** Each table's columns, the states that it can be filtered by, and its first order. */
-const TABLES = [
+const TABLES = /** @type {const} */ ([
   { name: "jobs", title: "Jobs", columns: JOBS, sort: "id", states: "live open waiting running done cancelled" },
   {
     name: "workers", title: "Workers", columns: WORKERS, sort: "since",
     states: "live pending booting serving draining noticed stopping stopped starting ending ended reclaimed left lost",
   },
   { name: "pools", title: "Pools", columns: POOLS, sort: "machines", states: "open avoided overpriced closed banned" },
-];
+]);
 
 /** @param {{view: View}} props */
 export function Tables({ view }) {
@@ -96,13 +97,13 @@ export function Tables({ view }) {
   </section>`;
 }
 
-/** @param {TABLES[0]} props */
+/** @param {TABLES[number]} props */
 function Rows({ name, columns, sort, states }) {
   const [state, setState] = useState("");
   /** @param {{currentTarget: HTMLSelectElement}} event */
   const choose = (event) => setState(event.currentTarget.value);
   return html`<${Table} label=${name} columns=${columns} order=${{ sort, descending: true }} rowKey=${(/** @type {{id: string}} */ row) => row.id}
-    load=${(/** @type {Ask} */ ask) => read(name, { ...ask, state })} inputs=${[state]} refreshMs=${REFRESH_MS}
+    load=${(/** @type {Ask} */ ask) => api(`GET /v1/map/${name}`, { environment: shownEnvironment(), ...ask, state })} inputs=${[state]} refreshMs=${REFRESH_MS}
     empty=${state ? `No ${name} are ${state}.` : undefined}>
     <select aria-label="State" value=${state} onChange=${choose}>
       <option value="">Any state</option>

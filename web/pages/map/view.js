@@ -1,6 +1,5 @@
 // What the reader has chosen to see. It lives in the address, so that reloads, links and "back" work.
 
-import { call, query } from "../common/api.js";
 import { html } from "../common/preact.js";
 import { useHash } from "../common/ui.js";
 
@@ -49,14 +48,9 @@ export function go(changes, { replace } = {}) {
   dispatchEvent(new HashChangeEvent("hashchange", { oldURL, newURL }));
 }
 
-/**
- * Reads a route below `/v1/map/` for the environment that is shown.
- * @param {string} route
- * @param {Parameters<typeof query>[0]} values
- */
-export function read(route, values) {
-  const environment = new URLSearchParams(location.hash.slice(1)).get("environment");
-  return call(`/v1/map/${route}${query({ environment, ...values })}`);
+/** The environment that is shown, for the routes below `/v1/map/`. */
+export function shownEnvironment() {
+  return new URLSearchParams(location.hash.slice(1)).get("environment");
 }
 
 /**

@@ -1,6 +1,6 @@
 // The catalogue: its lists, and its products with their pictures.
 
-import { call, path, withPerson } from "../common/api.js";
+import { api, path, withPerson } from "../common/api.js";
 import { count } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
@@ -10,14 +10,14 @@ import { dayName } from "./periods.js";
 import { ProductFace, useProducts } from "./products.js";
 import { LISTS } from "./words.js";
 
-/** @typedef {{revision: number, at: string, by: string, files: string[]} & Record<string, number>} Revision */
+/** @typedef {Api.Schemas["CatalogueContents"]} Revision */
 
 /** Products on a page. It fills rows of 2, 3, 4, 6 and 8. */
 const PAGE = 48;
 
 /** @returns {Promise<Revision | null>} `null` if nothing was imported yet. */
 function loadNewest() {
-  return call("/v1/catalogues/newest").catch((problem) => (problem.status === 404 ? null : Promise.reject(problem)));
+  return api("GET /v1/catalogues/{revision}", { revision: "newest" }).catch((problem) => (problem.status === 404 ? null : Promise.reject(problem)));
 }
 
 /** @param {{address: import("./address.js").Values, canChange: boolean}} props */
@@ -66,7 +66,7 @@ export function Catalogue({ address, canChange }) {
 function Lists({ newest }) {
   return html`<ul class="tiles lists">
     ${Object.entries(LISTS).map(([list, title]) => {
-      const field = list.replace("-", "_");
+      const field = /** @type {Exclude<keyof Api.Schemas["CatalogueRevision"], "at" | "by">} */ (list.replace("-", "_"));
       const file = `${field}.csv`;
       const url = path`/v1/catalogues/${newest.revision}/files/${file}`;
       return html`<li class="card tile">

@@ -1,17 +1,17 @@
 // The team's corrections, by author. An operator approves or undoes them.
 
-import { call, query } from "../common/api.js";
+import { api } from "../common/api.js";
 import { epoch, moment } from "../common/format.js";
 import { language, translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
-import { correctionText, correctionUrl, productName, useChange } from "../report/packs.js";
+import { correctionText, productName, undoCorrection, useChange } from "../report/packs.js";
 import { PackThumbnail, Picture } from "../report/photos.js";
 import { link } from "./address.js";
 import { forgetAnswers } from "./insight.js";
 
-/** @import { Correction, Product } from "../report/packs.js" */
-/** @typedef {{authors: {name: string, corrections: number, waiting: number}[], corrections: Correction[], products: Product[]}} List */
+/** @import { Correction } from "../report/packs.js" */
+/** @typedef {Api.Schemas["CorrectionList"]} List */
 
 /** Corrections come in steps of this many, so that she has seen those that she approves together. */
 const STEP = 12;
@@ -22,7 +22,7 @@ const STEP = 12;
  * @param {number} count
  */
 async function load(author, count) {
-  const of = (/** @type {string | undefined} */ author) => /** @type {Promise<List>} */ (call(`/v1/corrections${query({ author })}`));
+  const of = (/** @type {string | undefined} */ author) => api("GET /v1/corrections", { author });
   const list = await of(author);
   for (const { name, waiting } of author ? [] : list.authors) {
     if (!waiting || list.corrections.length > count) continue;
@@ -36,7 +36,7 @@ async function load(author, count) {
 /** @param {Correction[]} corrections One that is refused holds up no other. */
 async function approve(corrections) {
   let refusal;
-  for (const correction of corrections) await call(`${correctionUrl(correction)}/approval`, { method: "PUT" }).catch((problem) => (refusal = problem));
+  for (const { visit, id } of corrections) await api("PUT /v1/visits/{id}/corrections/{correction}/approval", { id: visit, correction: id }).catch((problem) => (refusal = problem));
   if (refusal) throw refusal;
 }
 
@@ -55,7 +55,7 @@ export function Corrections({ address: { author }, canChange }) {
   /** @param {Correction} one */
   const card = (one) => {
     const before = new Set(one.samples.map((sample) => productName(products, sample.recognised) || translated("no product", "kein Produkt")));
-    const undo = async () => setStayed(!(await call(correctionUrl(one), { method: "DELETE" })).revised);
+    const undo = async () => setStayed(!(await undoCorrection(one)).revised);
     return html`<li class="card stack" key=${one.id}>
       <div class="sentence">
         <${Picture} digest=${products.find((product) => product.sku === one.sku)?.pictures[0]} />

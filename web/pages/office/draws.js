@@ -1,6 +1,6 @@
 // Shows random draws one at a time, and takes one key for each. The next one appears while the answer is on its way.
 
-import { call, path } from "../common/api.js";
+import { api, path } from "../common/api.js";
 import { count } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../common/preact.js";
@@ -8,9 +8,9 @@ import { Dialog, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { forgetAnswers } from "./insight.js";
 import { ProductFace, useProducts } from "./products.js";
 
-/** @typedef {{sku: string, name: string, brand: string, size: string, pictures: string[]}} Offer */
-/** @typedef {{id: string, subject: "facing" | "finding", crops: string[], counted: Offer, candidates: Offer[]}} Draw */
-/** @typedef {{verdict: string, sku?: string, brand?: string}} Reply */
+/** @typedef {Api.Schemas["ReviewProduct"]} Offer */
+/** @typedef {Api.Schemas["ReviewDraw"]} Draw */
+/** @typedef {Api.Schemas["ReviewAnswer"]} Reply */
 
 /** More draws are fetched when so few are waiting. */
 const RESERVE = 10;
@@ -36,7 +36,8 @@ function useDraws(period, day, category) {
   const sending = useLoad(async () => {
     const [first] = unsent;
     if (!first) return;
-    await call(path`/v1/review/draws/${first.id}/answer`, { method: first.json ? "PUT" : "DELETE", json: first.json });
+    const { id, json } = first;
+    await (json ? api("PUT /v1/review/draws/{id}/answer", { id }, { json }) : api("DELETE /v1/review/draws/{id}/answer", { id }));
     forgetAnswers();
     setUnsent((all) => all.filter((one) => one !== first));
   }, [unsent[0]]);
@@ -44,8 +45,7 @@ function useDraws(period, day, category) {
   const [round, setRound] = useState(0);
   const fetching = useLoad(async () => {
     if (!isShort) return;
-    /** @type {{draws: Draw[], left: number}} */
-    const next = await call("/v1/review/draws", { method: "POST", json: { period, day, category, draw: !round }, signal: AbortSignal.timeout(PATIENCE_MS) });
+    const next = await api("POST /v1/review/draws", {}, { json: { period, day, category, draw: !round }, signal: AbortSignal.timeout(PATIENCE_MS) });
     setDraws((all) => [...all, ...next.draws.filter(({ id }) => all.every((one) => one.id !== id))]);
     setHasMore(next.left > next.draws.length);
     setRound((round) => round + 1);

@@ -1,6 +1,6 @@
 // The team's visits, the newest first. An operator can move or delete them.
 
-import { call, path, query, withPerson } from "../common/api.js";
+import { api, query, withPerson } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { percent, translated } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
@@ -14,22 +14,9 @@ import { dayName } from "./periods.js";
 import { StoreName } from "./unvisited.js";
 import { SCENES } from "./words.js";
 
-/** @import { Findings } from "../report/types.js" */
 /** @import { Values } from "./address.js" */
-/** @import { Store } from "./unvisited.js" */
 
-/**
- * @typedef {object} Visit
- * @property {string} id
- * @property {string | null} store
- * @property {string | null} store_name
- * @property {string | null} rep
- * @property {string} date
- * @property {string} state
- * @property {number | null} report
- * @property {Findings | null} findings
- * @property {string[]} [same_photos]
- */
+/** @typedef {Api.Schemas["VisitSummary"]} Visit */
 
 const VISITS_MAX = 12;
 /** How many photos a visit shows. Its report has all. */
@@ -49,8 +36,9 @@ function storeOf({ store, store_name }) {
 
 /** @param {{address: Values, canChange: boolean}} props */
 export function Feed({ address: { rep, store, state, day, cursor }, canChange }) {
-  const url = `/v1/visits${query({ rep, store, state, day, cursor, newest_first: "true", same_photos: "true", limit: VISITS_MAX })}`;
-  const { value, problem, reload } = useLoad(() => /** @type {Promise<{visits: Visit[], next: string | null}>} */ (call(url)), [url]);
+  const chosen = { rep, store, state: /** @type {Visit["state"]} */ (state), day, cursor };
+  const load = () => api("GET /v1/visits", { ...chosen, newest_first: true, same_photos: true, limit: VISITS_MAX });
+  const { value, problem, reload } = useLoad(load, [query(chosen)]);
   const [change, setChange] = useState(/** @type {{Form: unknown, visit: Visit} | undefined} */ (undefined));
   useEffect(() => {
     const timer = setInterval(() => document.hidden || reload(), REFRESH_MS);
@@ -111,8 +99,7 @@ function Summary({ visit }) {
 /** @param {{visit: Visit}} props */
 function Photos({ visit }) {
   // An unfinished visit is a new object after each refresh.
-  const { value } = useLoad(() => call(path`/v1/visits/${visit.id}/photos`), [visit.report ?? visit]);
-  /** @type {{id: string, state: string, bytes: number | null, scene: string | null}[]} */
+  const { value } = useLoad(() => api("GET /v1/visits/{id}/photos", { id: visit.id }), [visit.report ?? visit]);
   const all = value?.photos ?? [];
   const photos = all.filter(({ state, bytes }) => bytes && state !== "replaced");
   const bad = photos.filter(({ state }) => state === "retake" || state === "failed").length;
@@ -128,8 +115,8 @@ function Photos({ visit }) {
 function Move({ visit, onClose }) {
   const [typed, setTyped] = useState("");
   const search = useSettled(typed.trim());
-  const { value, problem } = useLoad(() => /** @type {Promise<{stores: Store[], next: string | null}>} */ (call(`/v1/stores${query({ search, limit: STORES_MAX })}`)), [search]);
-  const move = (/** @type {FormData} */ fields) => call(path`/v1/visits/${visit.id}/store`, { method: "PUT", json: { store: fields.get("store") ?? search } });
+  const { value, problem } = useLoad(() => api("GET /v1/stores", { search, limit: STORES_MAX }), [search]);
+  const move = (/** @type {FormData} */ fields) => api("PUT /v1/visits/{id}/store", { id: visit.id }, { json: { store: String(fields.get("store") ?? search) } });
   return html`<${Confirm} title=${translated("Move this visit", "Besuch verschieben")} verb=${translated("Move", "Verschieben")} onConfirm=${move} onClose=${onClose}>
     <p>${translated(
       html`It is now at <bdi>${storeOf(visit)}</bdi>. Its report and its figures follow it to the store that you choose.`,
@@ -148,7 +135,7 @@ function Move({ visit, onClose }) {
 
 /** @param {{visit: Visit, onClose: () => void}} props */
 function Delete({ visit, onClose }) {
-  return html`<${Confirm} title=${translated("Delete this visit?", "Besuch löschen?")} verb=${translated("Delete", "Löschen")} onConfirm=${() => call(path`/v1/visits/${visit.id}`, { method: "DELETE" })} onClose=${onClose}>
+  return html`<${Confirm} title=${translated("Delete this visit?", "Besuch löschen?")} verb=${translated("Delete", "Löschen")} onConfirm=${() => api("DELETE /v1/visits/{id}", { id: visit.id })} onClose=${onClose}>
     <p>${translated(
       html`The visit to <bdi>${storeOf(visit)}</bdi> on ${dayName(visit.date)} loses its photos, report and answers, and leaves all figures. What was learnt from it is taken back. This cannot be undone.`,
       html`Der Besuch bei <bdi>${storeOf(visit)}</bdi> am ${dayName(visit.date)} verliert Fotos, Bericht und Antworten und zählt in keiner Kennzahl mehr. Was daraus gelernt wurde, wird zurückgenommen. Das lässt sich nicht rückgängig machen.`,

@@ -1,6 +1,6 @@
 // Imports files into the catalogue: choose them, see what will change, confirm.
 
-import { Problem, call, query } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useRef, useState } from "../common/preact.js";
@@ -8,7 +8,6 @@ import { Dialog, Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { Preview } from "./preview.js";
 import { LISTS, OPTIONS, sentence } from "./words.js";
 
-/** @import { Outcome } from "./preview.js" */
 /** @typedef {Map<string, Blob>} Files By their names. */
 
 /** The server's limit for all files of an import together. */
@@ -43,15 +42,14 @@ async function withFiles(files, chosen) {
 }
 
 /**
- * @param {string} url
+ * The options of a call that sends these files.
  * @param {Files} files
  * @param {AbortSignal[]} signals
- * @returns {Promise<Outcome>}
  */
-function send(url, files, ...signals) {
+function upload(files, ...signals) {
   const body = new FormData();
   for (const [name, file] of files) body.append("files", file, name);
-  return call(url, { method: "POST", body, signal: AbortSignal.any([AbortSignal.timeout(UPLOAD_MS), ...signals]) });
+  return { body, signal: AbortSignal.any([AbortSignal.timeout(UPLOAD_MS), ...signals]) };
 }
 
 /** @param {{onClose: () => void, onImported: () => void}} props */
@@ -65,7 +63,7 @@ export function Import({ onClose, onImported }) {
     running.current.abort();
     running.current = new AbortController();
     if (!files.size) return undefined;
-    return { files, options, outcome: await send(`/v1/imports/preview${query(options)}`, files, running.current.signal) };
+    return { files, options, outcome: await api("POST /v1/imports/preview", options, upload(files, running.current.signal)) };
   }, [files, options]);
   const isCurrent = !preview.isLoading && !preview.problem && preview.value?.files === files && preview.value.options === options;
   const outcome = isCurrent && !isCopying ? preview.value?.outcome : undefined;
@@ -88,8 +86,7 @@ export function Import({ onClose, onImported }) {
     event.preventDefault();
     if (!outcome) return;
     setState({ isBusy: true });
-    const url = `/v1/imports${query({ ...options, after: outcome.after, skip_bad_rows: outcome.bad_row_count > 0 })}`;
-    send(url, files).then(onImported, (error) => {
+    api("POST /v1/imports", { ...options, after: outcome.after, skip_bad_rows: outcome.bad_row_count > 0 }, upload(files)).then(onImported, (error) => {
       const problem = Problem.from(error);
       if (problem.status !== 409) return setState({ problem });
       setState({ problem: new Problem(409, translated(

@@ -6,12 +6,9 @@ import { encode } from "./address.js";
 /** @import { Values } from "./address.js" */
 /** @import { Period } from "./periods.js" */
 
-/** @typedef {{value: number, before: number, change: number, of: number, open: number, open_before: number}} Comparison */
-/** @typedef {{value: number, count?: number, of: number, open?: number, on_word?: number, target?: number, same_stores?: Comparison, review?: Estimate}} Figure */
-/** @typedef {{status: string, answers: number, unclear: number, value?: number, low?: number, high?: number, coverage?: number}} Estimate */
-/** @typedef {{product: string, name: string, missed: number, confused: number, claimed: number, help: string}} Mistake */
-/** @typedef {{period: string, key: Record<string, string>, names: Record<string, string>, figures: Record<string, Figure | undefined>}} Row */
-/** @typedef {{to: string, by: string[], figures: string[], invented: boolean, total: number, rows: Row[], changes: Row[], mistakes?: Mistake[]}} Answer */
+/** @typedef {Api.WithoutNull<Api.Schemas["InsightFigure"]>} Figure */
+/** @typedef {Omit<Api.Schemas["InsightRow"], "figures"> & {figures: Record<string, Figure | undefined>}} Row */
+/** @typedef {Api.WithoutNull<Api.Answer<"GET /v1/insight/{view}">>} Answer */
 
 /**
  * @typedef {object} Question Which visits a figure is about.
@@ -49,7 +46,8 @@ export function ask(question, more = {}) {
   const url = `/v1/insight/${question.view}?${queryOf(question, more)}`;
   const known = fresh.get(url);
   if (known) return known;
-  const answer = call(url, { signal: AbortSignal.timeout(PATIENCE_MS) }).then(withBounds, (problem) => {
+  // `api` would leave out an empty filter, which here means "not known".
+  const answer = /** @type {Promise<Answer>} */ (call(url, { signal: AbortSignal.timeout(PATIENCE_MS) })).then(withBounds, (problem) => {
     // An older leader does not know `compare`.
     const { compare, ...rest } = more;
     if (compare && problem.status === 400) return ask(question, rest);

@@ -1,6 +1,6 @@
 // Teaching. An operator names groups of packs that look alike, and then goes product by product.
 
-import { Problem, call, path, query } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { count, counted } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
@@ -10,24 +10,14 @@ import { link } from "./address.js";
 import { dayName } from "./periods.js";
 import { ProductFace, useProducts } from "./products.js";
 
-/** @import { Box } from "../report/types.js" */
 /** @import { Product } from "./products.js" */
 
-/**
- * @typedef {object} Pack
- * @property {{visit: string, box: Box}} place
- * @property {string} store
- * @property {string} date
- * @property {string} photo_url
- * @property {number} width
- * @property {number} height
- * @property {string | null} brand
- */
+/** @typedef {Api.Schemas["UnknownPack"]} Pack */
 
-/** @typedef {{samples: Pack[], packs: number, visits: number, candidates: Product[]}} Group */
+/** @typedef {Api.Schemas["PackGroup"]} Group */
 /** @typedef {{ids: string[], name: string, group: Group}} Answer The learnt pictures, and what the group was called. */
-/** @typedef {{packs: number, settled_packs: number, products: number, taught_products: number, is_learning: boolean}} Progress */
-/** @typedef {{sku?: string, not_in_catalogue?: boolean, mark?: string}} Claim */
+/** @typedef {Api.Schemas["TeachingProgress"]} Progress */
+/** @typedef {Pick<Api.Schemas["GroupAnswer"], "sku" | "not_in_catalogue" | "mark">} Claim */
 
 /** How many more groups are shown at a time. Each loads up to five photos. */
 const STEP = 8;
@@ -35,7 +25,6 @@ const STEP = 8;
 const GROUPS_MAX = 200;
 /** How many products a search offers. */
 const OFFERS = 8;
-const ANSWERS = "/v1/pack-groups/answers";
 /** How often the page asks whether the answers are in use. */
 const LEARNING_POLL_MS = 15_000;
 const STRANGER = translated("Not in our catalogue", "Nicht im Katalog");
@@ -47,8 +36,7 @@ const packCount = (amount) => translated(counted(amount, "pack"), counted(amount
 export function Packs({ canChange }) {
   const [limit, setLimit] = useState(STEP);
   const [answers, setAnswers] = useState(/** @type {Answer[]} */ ([]));
-  /** @type {() => Promise<{groups: Group[], first_groups: number, products: Group[], progress: Progress, total_groups: number, total_packs: number, without_photo: number}>} */
-  const load = () => call(`/v1/pack-groups${query({ limit })}`);
+  const load = () => api("GET /v1/pack-groups", { limit });
   const { value, problem, isLoading } = useLoad(load, [limit, answers]);
   const [chosen, choose] = useState(/** @type {boolean | undefined} */ (undefined));
   const byProduct = chosen ?? (value?.first_groups === 0 && value.products.length > 0);
@@ -102,7 +90,7 @@ function Reached({ progress }) {
   const isLearning = progress.is_learning && learnt !== progress;
   useEffect(() => {
     if (!isLearning) return undefined;
-    const look = () => call("/v1/pack-groups?limit=1").then((now) => now.progress.is_learning || setLearnt(progress), () => {});
+    const look = () => api("GET /v1/pack-groups", { limit: 1 }).then((now) => now.progress.is_learning || setLearnt(progress), () => {});
     const timer = setInterval(look, LEARNING_POLL_MS);
     return () => clearInterval(timer);
   }, [progress, isLearning]);
@@ -130,8 +118,8 @@ function Answers({ answers, onUndone }) {
   const [asked, setAsked] = useState(/** @type {Answer | undefined} */ (undefined));
   /** @param {Answer} answer */
   async function undo(answer) {
-    for (const id of answer.ids) await call(path`/v1/learnt-pictures/${id}`, { method: "DELETE" });
-    await call(ANSWERS, { method: "POST", json: { places: answer.group.samples.map((pack) => pack.place), mark: "none" } });
+    for (const id of answer.ids) await api("DELETE /v1/learnt-pictures/{id}", { id });
+    await api("POST /v1/pack-groups/answers", {}, { json: { places: answer.group.samples.map((pack) => pack.place), mark: "none" } });
     onUndone(answer);
   }
   return html`<ul class="card named" aria-label=${translated("Your answers", "Eigene Antworten")}>
@@ -169,7 +157,7 @@ function GroupCard({ group, product, canChange, onAnswer }) {
   async function teach(name, claim) {
     const meant = claim.mark === "skip" ? group.samples : ticked;
     const [places, others] = [meant, group.samples.filter((pack) => !meant.includes(pack))].map((packs) => packs.map((pack) => pack.place));
-    const { ids } = await call(ANSWERS, { method: "POST", json: { places, others, ...claim } });
+    const { ids } = await api("POST /v1/pack-groups/answers", {}, { json: { places, others, ...claim } });
     onAnswer({ ids, name, group });
     setState({});
   }

@@ -8,34 +8,15 @@ import { LISTS, sentence } from "./words.js";
 
 /** @import { Ask, Column } from "../common/table.js" */
 
-/** @typedef {{count: number, examples: string[]}} Items */
-/** @typedef {Items & {problem: string}} Warning */
-/** @typedef {{file: string, line: number, field: string, problem: string, fix: string}} BadRow */
-/** @typedef {{family: string, skus: string[]}} Family */
-/** @typedef {{table: string, kind: string | null, rows: number, columns: {column: string, field: string | null}[], remarks: string[]}} ReadTable */
+/** @typedef {Api.Schemas["ImportItems"]} Items */
+/** @typedef {Api.Schemas["ImportWarning"]} Warning */
+/** @typedef {Api.Schemas["BadRow"]} BadRow */
+/** @typedef {Api.Schemas["ImportFamily"]} Family */
+/** @typedef {Api.Schemas["ImportTable"]} ReadTable */
 
-/**
- * @typedef {object} Pictures
- * @property {number} read
- * @property {number} new
- * @property {{picture: string, problem: string}[]} problems
- * @property {string[]} unmatched
- * @property {string[]} without
- * @property {string[][]} alike
- */
+/** @typedef {Api.Schemas["ImportPictures"]} Pictures */
 
-/**
- * @typedef {object} Outcome
- * @property {number} after
- * @property {boolean} has_changes
- * @property {ReadTable[]} tables
- * @property {{list: string, before: number, added: Items, removed: Items, changed: Items, changed_fields?: Record<string, number>, drops_most: boolean}[]} changes
- * @property {Warning[]} warnings
- * @property {number} bad_row_count
- * @property {BadRow[]} bad_rows
- * @property {Pictures | null} pictures
- * @property {Family[]} [families] Servers of earlier versions leave it out.
- */
+/** @typedef {Api.Lacking<Api.Schemas["Import"], "families">} Outcome Servers of earlier versions leave out `families`. */
 
 /** How many examples a warning has. Of those with more than `LONG` letters, such as URLs, it has one. */
 const EXAMPLES_MAX = 5;

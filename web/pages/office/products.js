@@ -1,11 +1,11 @@
 // Searches the products of the catalogue, and shows their pictures.
 
-import { call, path, query, withPerson } from "../common/api.js";
+import { api, path, withPerson } from "../common/api.js";
 import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { useLoad, useSettled } from "../common/ui.js";
 
-/** @typedef {{sku: string, name: string, brand: string, category: string, size: string, own: boolean, pictures: string[]}} Product */
+/** @typedef {Api.Schemas["Product"]} Product */
 
 /**
  * A search box, and one page of what it finds. `turn` goes to the next page with 1, and back with -1.
@@ -18,8 +18,7 @@ export function useProducts(limit, first = "") {
   const [turned, setTurned] = useState({ search, cursors: /** @type {string[]} */ ([]) });
   const cursors = turned.search === search ? turned.cursors : [];
   const cursor = cursors.at(-1);
-  /** @type {() => Promise<{products: Product[], next: string | null}>} */
-  const load = () => call(`/v1/products${query({ search, cursor, limit })}`);
+  const load = () => api("GET /v1/products", { search, cursor, limit });
   const { value: page, problem, isLoading } = useLoad(load, [search, cursor]);
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setTyped(event.currentTarget.value);

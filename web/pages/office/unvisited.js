@@ -1,6 +1,6 @@
 // The stores of the catalogue that nobody has visited in a week or a month.
 
-import { call, query } from "../common/api.js";
+import { api, query } from "../common/api.js";
 import { count, counted } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
@@ -10,8 +10,7 @@ import { PeriodPicker, TextFilter } from "./filters.js";
 import { firstDay, isDay, periodEnd, periodName } from "./periods.js";
 
 /** @import { Values } from "./address.js" */
-/** @typedef {{store: string, name: string, address: string, city: string, rep: string}} Store */
-/** @typedef {{stores: Store[], next: string | null, unvisited: number, of: number}} Page */
+/** @typedef {Api.Schemas["Store"]} Store */
 
 const STORES_MAX = 60;
 
@@ -26,8 +25,9 @@ export function Unvisited({ address }) {
   const period = address.period === "week" ? "week" : "month";
   const newest = firstDay(period, new Date().toISOString());
   const from = isDay(at) ? firstDay(period, at) : newest;
-  const url = `/v1/unvisited-stores${query({ from, to: periodEnd(period, from), rep, search, cursor, limit: STORES_MAX })}`;
-  const { value, problem } = useLoad(() => /** @type {Promise<Page>} */ (call(url)), [url]);
+  const to = periodEnd(period, from);
+  const load = () => api("GET /v1/unvisited-stores", { from, to, rep, search, cursor, limit: STORES_MAX });
+  const { value, problem } = useLoad(load, [query({ from, to, rep, search, cursor })]);
   return html`<header class="head">
       <div><h1>${translated("Not visited", "Nicht besucht")}</h1><p class="quiet">${translated(`Stores without a finished visit in ${periodName(period, from)}.`, `Märkte ohne abgeschlossenen Besuch im Zeitraum ${periodName(period, from)}.`)}</p></div>
       <${PeriodPicker} question=${{ period, to: from }} newest=${newest} />

@@ -1,6 +1,6 @@
 // The visits behind a figure, and the report of one visit. Both are dialogs with an address of their own.
 
-import { call, path, withPerson } from "../common/api.js";
+import { api, withPerson } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { language, translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
@@ -16,7 +16,6 @@ import { CutNotice, Download, Name, figureColumn, pageOf } from "./tables.js";
 import { DIMENSIONS, FIGURES, VIEWS } from "./words.js";
 
 /** @import { Ask, Column } from "../common/table.js" */
-/** @import { Report } from "../report/types.js" */
 /** @import { Question, Row } from "./insight.js" */
 
 const BY = "visit,day,store";
@@ -80,12 +79,9 @@ function VisitTable({ question, name }) {
     />`;
 }
 
-/**
- * @param {string} id
- * @returns {Promise<[Report, {photos: {id: string, state: string, bytes: number | null}[]}]>}
- */
+/** @param {string} id */
 function loadVisit(id) {
-  return Promise.all([call(path`/v1/visits/${id}/report?language=${language}`), call(path`/v1/visits/${id}/photos`)]);
+  return Promise.all([api("GET /v1/visits/{id}/report", { id, language }), api("GET /v1/visits/{id}/photos", { id })]);
 }
 
 /** @param {{id: string, canChange?: boolean}} props */
@@ -121,7 +117,7 @@ export function Visit({ id, canChange }) {
 function DeletePhoto({ visit, photos, onDeleted }) {
   const [isOpen, setOpen] = useState(false);
   const kept = [...photos.entries()].filter(([, photo]) => photo.bytes && photo.state !== "deleted");
-  const remove = (/** @type {FormData} */ fields) => call(photoUrl(visit, String(fields.get("photo"))), { method: "DELETE" }).then(forgetImages).then(onDeleted);
+  const remove = (/** @type {FormData} */ fields) => api("DELETE /v1/visits/{id}/photos/{photo}", { id: visit, photo: String(fields.get("photo")) }).then(forgetImages).then(onDeleted);
   return html`${kept.length > 0 && html`<div><button onClick=${() => setOpen(true)}>${translated("Delete a photo", "Foto löschen")}</button></div>`}
     ${isOpen &&
     html`<${Confirm} title=${translated("Delete a photo", "Foto löschen")} verb=${translated("Delete", "Löschen")} onConfirm=${remove} onClose=${() => setOpen(false)}>

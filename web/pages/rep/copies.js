@@ -1,6 +1,5 @@
 // Reads from the server, and from the copies on the phone while there is no network.
 
-import { call } from "../common/api.js";
 import { now } from "../common/clock.js";
 import { access, person } from "../common/session.js";
 import { transact } from "../common/storage.js";
@@ -43,16 +42,17 @@ export async function forgetOld() {
 
 /**
  * Loads a value. Until it has come, the value is the last one that came. A refusal deletes that copy.
+ * @template T
  * @param {string | undefined} key
- * @param {unknown} [version] The value is loaded again when this changes.
- * @param {(key: string) => Promise<unknown>} [load] By default, the key is the address of JSON.
- * @returns {{value: any, problem?: import("../common/api.js").Problem}}
+ * @param {unknown} version The value is loaded again when this changes.
+ * @param {() => Promise<T>} load
+ * @returns {{value?: T, problem?: import("../common/api.js").Problem}}
  */
-export function useCopy(key, version, load = call) {
+export function useCopy(key, version, load) {
   const copy = useLoad(async () => key && recall(key), [key]);
   const { value, problem } = useLoad(async () => {
     if (!key) return undefined;
-    const value = await load(key).catch(async (problem) => {
+    const value = await load().catch(async (problem) => {
       if (problem.isRefusal) await forget(key).then(copy.reload);
       throw problem;
     });

@@ -1,6 +1,6 @@
 // The rep's page: her visits, a choice of the store, and one visit from its photos to its report.
 
-import { call } from "../common/api.js";
+import { api } from "../common/api.js";
 import { language } from "../common/language.js";
 import { html, render, useEffect } from "../common/preact.js";
 import { openSession, regainAccess, useAccess } from "../common/session.js";
@@ -23,7 +23,7 @@ import { Visits } from "./visits.js";
 async function begin() {
   const session = await openSession(2500, location.hash.startsWith("#visit="));
   Object.assign(settings, kept("/v1/settings"));
-  call("/v1/settings").then((value) => keep("/v1/settings", Object.assign(settings, value)), () => {});
+  api("GET /v1/settings").then((value) => keep("/v1/settings", Object.assign(settings, value)), () => {});
   await openOutbox();
   startSending();
   forgetOld();

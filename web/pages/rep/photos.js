@@ -11,7 +11,7 @@ import { texts } from "./texts.js";
 
 /** @import { Children } from "../common/ui.js" */
 /** @import { Change } from "./outbox.js" */
-/** @typedef {{id: string, state: string, faults?: string[], reason?: string, scene?: string | null, progress?: number, isOriginal?: boolean}} Photo */
+/** @typedef {Api.AtLeast<Omit<Api.Schemas["VisitPhoto"], "state">, "id"> & {state: string, progress?: number, isOriginal?: boolean}} Photo */
 
 /**
  * The photos that count, in the order in which they were taken: those on the server and those on their way.

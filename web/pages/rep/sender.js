@@ -3,7 +3,7 @@
 // The changes of a visit go in order, so Done never overtakes a photo. Each is safe to repeat, so neither a lost answer
 // nor a second tab counts anything twice.
 
-import { Problem, call, path, query } from "../common/api.js";
+import { Problem, api, call, query } from "../common/api.js";
 import { access } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
 import { photoUrl } from "../report/photos.js";
@@ -150,7 +150,6 @@ async function send(change) {
 async function checkRepeated({ kind, visit, subject }, problem) {
   if (problem.status === 404 && (kind === "remove" || kind === "cancel")) return;
   if (problem.status !== 409 || (kind !== "open" && kind !== "photo")) throw problem;
-  /** @type {{photos: {id: string}[]}} */
-  const { photos } = await call(path`/v1/visits/${visit}/photos`).catch((other) => Promise.reject(other.status === 404 ? problem : other));
+  const { photos } = await api("GET /v1/visits/{id}/photos", { id: visit }).catch((other) => Promise.reject(other.status === 404 ? problem : other));
   if (kind === "photo" && !photos.some(({ id }) => id === subject)) throw problem;
 }

@@ -1,6 +1,6 @@
 // The choice of the store, which opens a visit. Her stores are on the phone, so the search works without a network.
 
-import { call, callAll, path, query } from "../common/api.js";
+import { api, apiAll, endpoint, path } from "../common/api.js";
 import { now } from "../common/clock.js";
 import { html, useState } from "../common/preact.js";
 import { folded, searchFor } from "../common/search.js";
@@ -14,7 +14,7 @@ import { Screen } from "./screen.js";
 import { movePhotos } from "./stranded.js";
 import { texts } from "./texts.js";
 
-/** @typedef {{store: string, name?: string, chain?: string, address?: string, city?: string}} Store */
+/** @typedef {Api.AtLeast<Api.Schemas["Store"], "store">} Store */
 
 const RECENT_MAX = 300;
 const SHOWN_MAX = 50;
@@ -31,10 +31,10 @@ const PAGE_ROWS = 1000;
  * @returns {{hers: Store[], catalogue: Store[]}}
  */
 export function useStores(rep, version) {
-  const hers = useCopy("own stores", version, () => callAll(`/v1/stores${query({ rep, limit: PAGE_ROWS })}`, "stores"));
+  const hers = useCopy("own stores", version, () => apiAll("GET /v1/stores", { rep, limit: PAGE_ROWS }, (page) => page.stores));
   const fetched = useLoad(async () => {
     if ((await recall("stores", KEPT_FRESH_MS))?.length > PAGE_ROWS) return undefined;
-    const stores = await callAll(`/v1/stores?limit=${PAGE_ROWS}`, "stores", KEPT_MAX);
+    const stores = await apiAll("GET /v1/stores", { limit: PAGE_ROWS }, (page) => page.stores, KEPT_MAX);
     remember("stores", stores);
     return stores;
   }, []);
@@ -64,8 +64,9 @@ export function localDay(daysAhead = 0, time = now()) {
  */
 async function openVisit(chosen, from) {
   const visit = newId();
+  /** @satisfies {Api.Schemas["NewVisit"]} */
   const json = { store: chosen.store, date: localDay(0, timeOf(from)) };
-  await enqueue({ visit, kind: "open", method: "PUT", url: path`/v1/visits/${visit}`, json });
+  await enqueue({ visit, kind: "open", ...endpoint("PUT /v1/visits/{id}", { id: visit }), json });
   if (from) await movePhotos(from, visit);
   const stores = [chosen, ...recent().filter(({ store }) => store !== chosen.store)];
   // A number that she typed must not look like a known store next time.
@@ -82,7 +83,7 @@ export function StorePicker({ hers, catalogue, from }) {
   const [isOpening, setOpening] = useState(false);
   const [isAsking, setAsking] = useState(false);
   const search = useSettled(typed.trim());
-  const { value: answer, problem } = useLoad(async () => ({ search, ...(await call(`/v1/stores${query({ search, limit: SHOWN_MAX })}`)) }), [search]);
+  const { value: answer, problem } = useLoad(async () => ({ search, ...(await api("GET /v1/stores", { search, limit: SHOWN_MAX })) }), [search]);
   const value = answer?.search === search ? answer : undefined;
   const hasWords = searchFor(search);
   /** @param {Store} store */

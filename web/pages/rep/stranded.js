@@ -1,6 +1,6 @@
 // Gives the unsent photos of a deleted visit to a new one.
 
-import { path, query } from "../common/api.js";
+import { endpoint, query } from "../common/api.js";
 import { photoUrl } from "../report/photos.js";
 import { newId } from "./camera.js";
 import { changes, enqueue, settle } from "./outbox.js";
@@ -36,6 +36,6 @@ export async function movePhotos(from, visit) {
     await enqueue({ visit, kind: "photo", method: "PUT", url: photoUrl(visit, subject) + query({ scene }), subject, scene, photo, isOriginal });
     settle(old, false);
   }
-  if (isDone) await enqueue({ visit, kind: "done", method: "POST", url: path`/v1/visits/${visit}/done` });
+  if (isDone) await enqueue({ visit, kind: "done", ...endpoint("POST /v1/visits/{id}/done", { id: visit }) });
   discardAll(from);
 }

@@ -1,7 +1,7 @@
 // A note of each chosen photo, from the tap until a server has it. The note is written at once, and outside the database.
 // So the page can say which photos were lost with a closed tab or with the database.
 
-import { call, path } from "../common/api.js";
+import { api } from "../common/api.js";
 import { now } from "../common/clock.js";
 import { person } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
@@ -28,7 +28,7 @@ export function crossOff(id) {
  */
 export async function crossOffArrived(notes) {
   for (const visit of new Set(notes.map((note) => note.visit))) {
-    const { photos } = await call(path`/v1/visits/${visit}/photos`).catch((problem) => (problem.isRefusal ? { photos: [] } : Promise.reject(problem)));
+    const { photos } = await api("GET /v1/visits/{id}/photos", { id: visit }).catch((problem) => (problem.isRefusal ? { photos: [] } : Promise.reject(problem)));
     for (const { id } of photos) crossOff(id);
   }
 }

@@ -1,6 +1,6 @@
 // One visit: its photos until the rep presses Done, and then its report.
 
-import { call, path } from "../common/api.js";
+import { api, endpoint, path } from "../common/api.js";
 import { watch } from "../common/events.js";
 import { dayAndTime, language, longDate } from "../common/language.js";
 import { html, useEffect, useRef, useState } from "../common/preact.js";
@@ -20,9 +20,7 @@ import { texts } from "./texts.js";
 
 /** @import { Problem } from "../common/api.js" */
 /** @import { Change, Draft } from "./outbox.js" */
-/** @import { Photo } from "./photos.js" */
-/** @import { Report } from "../report/types.js" */
-/** @typedef {{visit: {store: string, store_name?: string, date: string, state: string, unknown_store: boolean, held_until?: string}, photos: Photo[], version: string}} State */
+/** @typedef {Api.Schemas["VisitEvent"]} State */
 
 /**
  * The visit as the server knows it, kept current by its events.
@@ -30,13 +28,13 @@ import { texts } from "./texts.js";
  * @param {boolean} exists False while the visit is only in the outbox.
  */
 function useVisit(id, exists) {
-  const url = path`/v1/visits/${id}/events?language=${language}`;
+  const { url } = endpoint("GET /v1/visits/{id}/events", { id, language });
   const [live, setLive] = useState(/** @type {{state?: State, problem?: Problem, isGone?: boolean}} */ ({}));
   const copy = useLoad(() => /** @type {Promise<State | undefined>} */ (recall(url)), []);
   useEffect(() => {
     if (!exists) return undefined;
     return watch(url, {
-      onEvent(state) {
+      onEvent(/** @type {State} */ state) {
         setLive({ state });
         remember(url, state);
       },
@@ -45,7 +43,7 @@ function useVisit(id, exists) {
         if (problem.isRefusal) forget(path`/v1/visits/${id}/`);
         setLive((live) => (problem.isRefusal ? { problem, isGone: true } : { ...live, problem }));
       },
-      stateUrl: path`/v1/visits/${id}/state?language=${language}`,
+      stateUrl: endpoint("GET /v1/visits/{id}/state", { id, language }).url,
       pollMs: 2000,
       silenceMs: 25_000,
     });
@@ -70,8 +68,8 @@ export function Visit({ id }) {
   const version = useRef("");
   if (isReady) version.current = state.version;
   const reportUrl = path`/v1/visits/${id}/report?language=${language}`;
-  const loaded = useCopy(version.current && reportUrl, version.current);
-  /** @type {Report | undefined} */
+  const loadReport = () => api("GET /v1/visits/{id}/report", { id, language });
+  const loaded = useCopy(version.current && reportUrl, version.current, loadReport);
   const report = (state && loaded.value) || undefined;
   // The progress, and then the first task, stand at the top.
   useEffect(() => scrollTo(0, 0), [isDone, !report]);
@@ -80,8 +78,7 @@ export function Visit({ id }) {
   // Before Done, a preliminary report shows what the photos cover. It is loaded only when all of them are read.
   const settled = useRef("");
   if (state && !unsettled.length) settled.current = photos.some((photo) => photo.state === "good") ? state.version : "";
-  /** @type {() => Promise<Report | undefined>} */
-  const loadProgress = async () => (settled.current && !isDone ? call(reportUrl) : undefined);
+  const loadProgress = async () => (settled.current && !isDone ? loadReport() : undefined);
   const { value: progress } = useLoad(loadProgress, [settled.current, isDone]);
   // A phone may load the page again while its camera is open.
   const scene = chosenScene ?? photos.filter((photo) => photo.scene !== "close-up").at(-1)?.scene ?? "";
@@ -109,18 +106,19 @@ export function Visit({ id }) {
   };
   const finish = () => {
     setDialog("");
-    save({ kind: "done", method: "POST", url: path`/v1/visits/${id}/done` });
+    save({ kind: "done", ...endpoint("POST /v1/visits/{id}/done", { id }) });
   };
   const cancel = async () => {
     if (!confirm(texts.reallyCancel)) return;
     discardAll(id);
-    await enqueue({ visit: id, kind: "cancel", method: "POST", url: path`/v1/visits/${id}/cancel` });
+    await enqueue({ visit: id, kind: "cancel", ...endpoint("POST /v1/visits/{id}/cancel", { id }) });
     location.replace("#");
   };
   /** @type {(subject: string, verdict: string, place?: number) => void} */
   const answer = (subject, verdict, place) => {
+    /** @satisfies {Api.Schemas["NewAnswer"]} */
     const json = place ? { verdict, place, revision: report?.revision } : { verdict };
-    save({ kind: "answer", method: "PUT", url: path`/v1/visits/${id}/answers/${subject}`, json, subject });
+    save({ kind: "answer", ...endpoint("PUT /v1/visits/{id}/answers/{action}", { id, action: subject }), json, subject });
   };
   const retakeButton = (/** @type {string | undefined} */ photo) =>
     html`<${CameraButton} class="primary" onFiles=${(/** @type {File[]} */ files) => add(files, photo)}>
@@ -175,8 +173,8 @@ export function Visit({ id }) {
 
 /** @param {{visit: string, onClose: () => void}} props */
 function Share({ visit, onClose }) {
-  const { value: link, problem } = useLoad(() => call(path`/v1/visits/${visit}/shares`, { method: "POST", json: {} }), []);
-  const send = () => navigator.share({ url: link.url }).then(onClose, () => {});
+  const { value: link, problem } = useLoad(() => api("POST /v1/visits/{id}/shares", { id: visit }, { json: {} }), []);
+  const send = () => navigator.share({ url: link?.url }).then(onClose, () => {});
   return html`<${Dialog} title=${texts.share} closeLabel=${texts.close} onClose=${onClose}>
     ${link
       ? html`<p>${texts.shareUntil(longDate(link.expires_at.slice(0, 10)))}</p>

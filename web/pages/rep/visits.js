@@ -1,6 +1,6 @@
 // The first screen: the rep's visits of the last two weeks.
 
-import { callAll, path, query } from "../common/api.js";
+import { apiAll, path } from "../common/api.js";
 import { CompanyHint } from "../common/company.js";
 import { longDate, percent, switchLanguage } from "../common/language.js";
 import { html } from "../common/preact.js";
@@ -14,18 +14,17 @@ import { localDay, storeName } from "./stores.js";
 import { texts } from "./texts.js";
 
 /** @import { Session } from "../common/session.js" */
-/** @import { Findings } from "../report/types.js" */
-/** @typedef {{id: string, store: string, store_name?: string, date: string, state: string, findings?: Findings | null}} Visit */
+/** @typedef {Api.AtLeast<Api.Schemas["VisitSummary"], "id" | "date" | "state">} Visit */
 
 /** @param {{session: Session}} props */
 export function Visits({ session }) {
   const changes = useChanges();
   const waiting = changes.filter((change) => !change.isConfirmed);
-  const url = `/v1/visits${query({ rep: session.name, from: localDay(-14), newest_first: "true", limit: 500 })}`;
-  const { value, problem } = useCopy("visits", waiting.length === 0, () => callAll(url, "visits"));
+  const load = () => apiAll("GET /v1/visits", { rep: session.name, from: localDay(-14), newest_first: true, limit: 500 }, (page) => page.visits);
+  const { value, problem } = useCopy("visits", waiting.length === 0, load);
   const opened = changes.filter((change) => change.kind === "open");
   /** @type {Visit[]} */
-  const all = [...opened.map(({ visit, json }) => ({ id: visit, state: "open", ...json })), ...(value ?? [])];
+  const all = [...opened.map(({ visit, json }) => /** @type {Visit} */ ({ id: visit, state: "open", ...json })), ...(value ?? [])];
   const isGone = (/** @type {Visit} */ { id }) => changes.some(({ kind, visit }) => kind === "cancel" && visit === id);
   const visits = [...new Map(all.map((visit) => [visit.id, visit])).values()].filter((visit) => !isGone(visit));
   visits.sort((one, other) => other.date.localeCompare(one.date) || other.id.localeCompare(one.id));
@@ -36,7 +35,7 @@ export function Visits({ session }) {
     return html`<li key=${id}>
       <a class="card row spread" href=${path`#visit=${id}`}>
         <span class="name">
-          <b><bdi>${store_name || storeName(store)}</bdi></b><small>${longDate(date)}</small>
+          <b><bdi>${store_name || storeName(store ?? "")}</bdi></b><small>${longDate(date)}</small>
           ${findings && findings.of > 0 && html`<small>${stockText(findings)}</small>`}
         </span>
         <span class="badge ${toneOf(shown, findings)}">

@@ -55,8 +55,9 @@ export function Figures({ report }) {
   const bound = stock.open ? texts.atLeast : "";
   // The score of an earlier version leaves out what is open.
   const score = figures.perfect_store_at_least ?? (stock.open ? null : figures.perfect_store);
-  const measured = Object.entries(texts.figure).flatMap(([name, label]) => {
-    /** @type {Bound | null} */
+  const measured = Object.entries(texts.figure).flatMap(([key, label]) => {
+    const name = /** @type {keyof Api.Schemas["ReportBounds"]} */ (key);
+    /** @type {Bound | null | undefined} */
     const part = figures.bounds?.[name] ?? figures[name];
     const openWord = name === "price_compliance" ? texts.unread : undefined;
     return part ? [[label, percent(part.count / part.of), boundText(part, openWord), part.open ? texts.atLeast : ""]] : [];

@@ -1,12 +1,12 @@
 // What a pack can be called: the likeliest products, any other by a search, or none.
 
-import { call, query } from "../common/api.js";
+import { api } from "../common/api.js";
 import { html, useState } from "../common/preact.js";
 import { ProblemNotice, useLoad, useSettled } from "../common/ui.js";
 import { Picture } from "./photos.js";
 import { texts } from "./texts.js";
 
-/** @import { Pack, PackList, Product } from "./packs.js" */
+/** @import { Pack, PackList } from "./packs.js" */
 
 const PRODUCTS_MAX = 8;
 /** So many of the nearest packs lend their products, after the pack's own candidates. */
@@ -27,8 +27,7 @@ function likeliest({ place, sku, candidates = [] }, { packs, products }) {
 export function Chooser({ pack, list, isBusy, onChoose }) {
   const [typed, setTyped] = useState("");
   const search = useSettled(typed.trim());
-  /** @type {() => Promise<{products: Product[], next: string | null} | undefined>} */
-  const load = async () => (search ? call(`/v1/products${query({ search, limit: PRODUCTS_MAX })}`) : undefined);
+  const load = async () => (search ? api("GET /v1/products", { search, limit: PRODUCTS_MAX }) : undefined);
   const { value: found, problem } = useLoad(load, [search]);
   const products = found?.products ?? likeliest(pack, list);
   /** @param {{currentTarget: HTMLInputElement}} event */

@@ -1,12 +1,12 @@
 // Every name in a report, by product and by photo. With `onCorrected`, the reader can correct them.
 
-import { call, path } from "../common/api.js";
+import { api } from "../common/api.js";
 import { dayAndTime } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { Dialog, Icon } from "../common/ui.js";
 import { Chooser } from "./chooser.js";
 import { NamedPhoto } from "./named-photo.js";
-import { Crop, correctionText, correctionUrl, equalsOf, keyOf, packName, useChange, usePacks } from "./packs.js";
+import { Crop, correctionText, equalsOf, keyOf, packName, undoCorrection, useChange, usePacks } from "./packs.js";
 import { MarkedPhoto, ProductPicture, photoOf } from "./photos.js";
 import { texts } from "./texts.js";
 
@@ -30,17 +30,18 @@ export function Names({ report, onCorrected }) {
   const problem = change.problem ?? loaded.problem;
   const notice = problem && html`<p class="notice warn" role="alert">${problem.isTemporary ? texts.needsNetwork : problem.message}</p>`;
 
-  /** @type {(label: string, sku: string | undefined, packs: Pack[], equals?: Pack[]) => void} */
+  /** @type {(label: string, sku: Correction["sku"], packs: Pack[], equals?: Pack[]) => void} */
   const correct = (label, sku, packs, equals = []) =>
     change.run(async () => {
+      /** @satisfies {Api.Schemas["NewCorrection"]} */
       const json = { label, sku, places: packs.map((one) => one.place), add: packs[0]?.isNew };
-      const correction = await call(path`/v1/visits/${report.visit}/corrections`, { method: "POST", json });
+      const correction = await api("POST /v1/visits/{id}/corrections", { id: report.visit }, { json });
       setLast({ correction, equals: equals.filter((one) => !sku || one.sku !== sku || one.doubtful) });
       setTapped(undefined);
     });
   /** @param {Correction} correction */
   const undoButton = (correction) =>
-    html`<button onClick=${() => change.run(() => call(correctionUrl(correction), { method: "DELETE" }).then(() => setLast(undefined)))}>${texts.undo}</button>`;
+    html`<button onClick=${() => change.run(() => undoCorrection(correction).then(() => setLast(undefined)))}>${texts.undo}</button>`;
   const close = () => {
     setShown(undefined);
     setLast(undefined);

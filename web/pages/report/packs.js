@@ -1,21 +1,19 @@
 // The packs of a visit, their names, and the calls that correct them.
 
-import { Problem, call, path } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { html, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
 import { MarkedPhoto, photoOf } from "./photos.js";
 import { texts } from "./texts.js";
 
-/** @import { Box, Report } from "./types.js" */
+/** @import { Report } from "./types.js" */
 
 /**
- * @typedef {{job: string, task: number, box: Box}} PackBox
- * @typedef {{sku: string, name: string, size?: string, pictures: string[]}} Product
- * @typedef {{place: PackBox, row?: number, counted?: boolean, sku?: string, brand?: string, doubtful?: boolean,
- *   recognised?: string, candidates?: string[], group?: number | null, correction?: string, isNew?: boolean}} Pack
- * @typedef {{place: PackBox, photo_url?: string, width: number, height: number, recognised?: string}} Sample
- * @typedef {{id: string, visit: string, by: string, at: string, approved_by?: string, label: string, sku?: string,
- *   added: boolean, packs: number, samples: Sample[]}} Correction
+ * @typedef {Api.Schemas["PackBox"]} PackBox
+ * @typedef {Api.AtLeast<Api.Schemas["Product"], "sku" | "name" | "pictures">} Product
+ * @typedef {Api.AtLeast<Api.Schemas["VisitPack"], "place"> & {isNew?: boolean}} Pack
+ * @typedef {Api.Schemas["CorrectionSample"]} Sample
+ * @typedef {Api.Schemas["Correction"]} Correction
  * @typedef {{packs: Pack[], corrections: Correction[], products: Product[]}} PackList
  */
 
@@ -63,7 +61,7 @@ export function foundInDoubt(report) {
  */
 export function usePacks(report, asksServer) {
   /** @type {() => Promise<PackList | undefined>} */
-  const load = async () => (asksServer ? call(path`/v1/visits/${report.visit}/packs`) : undefined);
+  const load = async () => (asksServer ? api("GET /v1/visits/{id}/packs", { id: report.visit }) : undefined);
   const { value, problem, reload } = useLoad(load, [asksServer, report]);
   return { list: value ?? listIn(report), isWhole: Boolean(value), problem, reload };
 }
@@ -99,8 +97,8 @@ export function useChange(onEnd) {
 }
 
 /** @param {Correction} correction */
-export function correctionUrl({ visit, id }) {
-  return path`/v1/visits/${visit}/corrections/${id}`;
+export function undoCorrection({ visit, id }) {
+  return api("DELETE /v1/visits/{id}/corrections/{correction}", { id: visit, correction: id });
 }
 
 /**
@@ -130,7 +128,7 @@ export function equalsOf(pack, all) {
 
 /**
  * @param {Product[]} products
- * @param {string} [sku]
+ * @param {string | null} [sku]
  */
 export function productName(products, sku = "") {
   return products.find((one) => one.sku === sku)?.name || sku;

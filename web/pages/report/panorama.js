@@ -113,7 +113,7 @@ export function PanoramaView({ report, panorama, scale, colours, missing, chosen
     const { gaps = [], left_out = [], displays = [] } = report.shelves[placed.photo].shelf ?? {};
     /** @type {(kind: string, boxes: Box[]) => unknown} */
     const marks = (kind, boxes) => boxes.map((box) => html`<polygon class=${kind} points=${shapeOf(report, placed, box).points} />`);
-    const once = (/** @type {typeof gaps} */ all) => all.filter((item) => !item.duplicate_of).map((item) => item.box);
+    const once = (/** @type {typeof gaps | typeof displays} */ all) => all.filter((item) => !item.duplicate_of).map((item) => item.box);
     return [marks("left-out", left_out), marks("gap", once(gaps)), marks("display", once(displays))];
   };
   const tasks = () =>

@@ -1,6 +1,6 @@
 // The photos of a visit as one picture for each scene, also beside those of the last visit.
 
-import { call, path } from "../common/api.js";
+import { api } from "../common/api.js";
 import { longDate } from "../common/language.js";
 import { html, useLayoutEffect, useRef, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
@@ -60,8 +60,7 @@ export function Shelves({ report, scenes, showsLast, onCorrected }) {
 function useLast({ sections }, scene, showsLast) {
   const own = sections?.photographed.filter((section) => section.scene.replace("other", "main") === scene) ?? [];
   const id = (own.find((section) => section.part) ?? own.find((section) => showsLast && section.previous))?.previous;
-  /** @type {() => Promise<Report | undefined>} */
-  const load = async () => (id ? call(path`/v1/visits/${id}/report`) : undefined);
+  const load = async () => (id ? /** @type {Promise<Report>} */ (api("GET /v1/visits/{id}/report", { id })) : undefined);
   const lacking = own.flatMap(({ category, part }) => {
     const whole = sections?.left_out.find((section) => section.visit === id && section.scene === scene && section.category === category);
     return whole?.bays?.filter((_, at) => part?.missing.includes(at)) ?? [];
@@ -98,7 +97,7 @@ function useMarking(report, onCorrected) {
   const places = packs.map(({ photo, facing }) => ({ job: String(report.shelves[photo].job), task: report.shelves[photo].task, box: facing.box }));
   const save = async () => {
     for (let from = 0; from < places.length; from += PACKS_MAX) {
-      await call(path`/v1/visits/${report.visit}/corrections`, { method: "POST", json: { label: "other-category", places: places.slice(from, from + PACKS_MAX) } });
+      await api("POST /v1/visits/{id}/corrections", { id: report.visit }, { json: { label: "other-category", places: places.slice(from, from + PACKS_MAX) } });
     }
     setMarked(undefined);
   };

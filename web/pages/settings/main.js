@@ -1,6 +1,6 @@
 // What an operator sets for her environment.
 
-import { call, path, query, withPerson } from "../common/api.js";
+import { api, path, query, withPerson } from "../common/api.js";
 import { count } from "../common/format.js";
 import { start } from "../common/frame.js";
 import { translated } from "../common/language.js";
@@ -22,8 +22,8 @@ const RECOGNISERS = {
 const EXPORTS = ["visits.csv", "products.csv", "shares.csv", "displays.csv", "actions.csv", "reviews.csv", "parquet.zip"];
 
 function Recogniser() {
-  const { value, problem, reload } = useLoad(() => call("/v1/environment/recogniser"), []);
-  const choose = (/** @type {FormData} */ fields) => call("/v1/environment/recogniser", { method: "PUT", json: { recogniser: String(fields.get("recogniser")) } }).then(reload);
+  const { value, problem, reload } = useLoad(() => api("GET /v1/environment/recogniser"), []);
+  const choose = (/** @type {FormData} */ fields) => api("PUT /v1/environment/recogniser", {}, { json: { recogniser: String(fields.get("recogniser")) } }).then(reload);
   const warning = (/** @type {string} */ name) => !value?.offered.includes(name) && translated(
     "No worker has offered it lately. Photos wait until one does, so ask your admin.",
     "Zuletzt hat kein Worker diese Erkennung angeboten. Fotos warten, bis es einer tut. Bitte beim Admin nachfragen.",
@@ -43,9 +43,9 @@ function Recogniser() {
 }
 
 function Retention() {
-  const { value, problem, reload } = useLoad(() => call("/v1/environment/retention"), []);
-  const save = (/** @type {FormData} */ fields) => call("/v1/environment/retention", { method: "PUT", json: { seconds: Math.round(Number(fields.get("days")) * DAY_SECONDS) } }).then(reload);
-  const days = value && Number((value.seconds / DAY_SECONDS).toFixed(2));
+  const { value, problem, reload } = useLoad(() => api("GET /v1/environment/retention"), []);
+  const save = (/** @type {FormData} */ fields) => api("PUT /v1/environment/retention", {}, { json: { seconds: Math.round(Number(fields.get("days")) * DAY_SECONDS) } }).then(reload);
+  const days = value ? Number((value.seconds / DAY_SECONDS).toFixed(2)) : 0;
   const [used, quota] = value ? [Math.ceil(value.bytes / 2 ** 20), Math.round(value.quota_bytes / 2 ** 20)].map(count) : [];
   return html`<${Card} title=${translated("Retention", "Aufbewahrung")} problem=${problem}>
     ${value &&
@@ -61,13 +61,13 @@ function Retention() {
 }
 
 function Webhook() {
-  const { value, problem, reload } = useLoad(() => call("/v1/environment/webhook"), []);
+  const { value, problem, reload } = useLoad(() => api("GET /v1/environment/webhook"), []);
   const [key, setKey] = useState("");
   const [tests, setTests] = useState(0);
-  const test = useLoad(async () => (tests ? call("/v1/environment/webhook/tests", { method: "POST", silenceMs: 60_000 }) : undefined), [tests]);
+  const test = useLoad(async () => (tests ? api("POST /v1/environment/webhook/tests", {}, { silenceMs: 60_000 }) : undefined), [tests]);
   const changed = () => (setTests(0), reload());
   const save = async (/** @type {FormData} */ fields) => {
-    setKey((await call("/v1/environment/webhook", { method: "PUT", json: { url: String(fields.get("url")) } })).key);
+    setKey((await api("PUT /v1/environment/webhook", {}, { json: { url: String(fields.get("url")) } })).key);
     changed();
   };
   return html`<${Card} title="Webhook" problem=${problem}>
@@ -84,7 +84,7 @@ function Webhook() {
         <//>
         ${value.url &&
         html`<button disabled=${test.isLoading} onClick=${() => setTests(tests + 1)}>${translated("Send a test", "Test senden")}</button>
-          <${Change} title=${translated("Remove the webhook", "Webhook entfernen")} verb=${translated("Remove", "Entfernen")} onConfirm=${() => call("/v1/environment/webhook", { method: "DELETE" }).then(changed)} />`}
+          <${Change} title=${translated("Remove the webhook", "Webhook entfernen")} verb=${translated("Remove", "Entfernen")} onConfirm=${() => api("DELETE /v1/environment/webhook").then(changed)} />`}
       </div>`}
   <//>`;
 }

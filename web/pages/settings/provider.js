@@ -1,6 +1,6 @@
 // The environment's provider of OpenID Connect.
 
-import { call } from "../common/api.js";
+import { api } from "../common/api.js";
 import { counted } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
@@ -9,13 +9,14 @@ import { ROLES } from "../home/links.js";
 import { Card, Change, Field } from "./parts.js";
 
 export function Provider() {
-  const { value, problem, reload } = useLoad(() => call("/v1/environment/provider"), []);
+  const { value, problem, reload } = useLoad(() => api("GET /v1/environment/provider"), []);
   const provider = value?.provider;
   const [minutes, hours] = [(provider?.check_seconds ?? 3600) / 60, (provider?.grace_seconds ?? 86_400) / 3600];
   /** @param {FormData} fields */
   function save(fields) {
     const text = (/** @type {string} */ name) => String(fields.get(name)).trim();
     const groups = (/** @type {string} */ role) => text(role).split(";").map((group) => group.trim()).filter(Boolean);
+    /** @satisfies {Api.Schemas["Provider"]} */
     const json = {
       issuer: text("issuer"),
       client_id: text("client_id"),
@@ -27,7 +28,7 @@ export function Provider() {
       check_seconds: Math.round(Number(text("minutes")) * 60),
       grace_seconds: Math.round(Number(text("hours")) * 3600),
     };
-    return call("/v1/environment/provider", { method: "PUT", json }).then(reload);
+    return api("PUT /v1/environment/provider", {}, { json }).then(reload);
   }
   const groupsOf = (/** @type {string} */ role) => Object.entries(provider?.roles ?? {}).flatMap(([group, given]) => (given === role ? [group] : [])).join("; ");
   return html`<${Card} title=${translated("Company sign-in", "Firmenanmeldung")} problem=${problem}>
@@ -65,7 +66,7 @@ export function Provider() {
           ${provider && html`<small>${translated("Another issuer disconnects all accounts.", "Ein anderer Aussteller trennt alle Konten.")}</small>`}
         <//>
         ${provider &&
-        html`<${Change} title=${translated("Remove the provider", "Anbieter entfernen")} verb=${translated("Remove", "Entfernen")} onConfirm=${() => call("/v1/environment/provider", { method: "DELETE" }).then(reload)}>
+        html`<${Change} title=${translated("Remove the provider", "Anbieter entfernen")} verb=${translated("Remove", "Entfernen")} onConfirm=${() => api("DELETE /v1/environment/provider").then(reload)}>
           <p>${translated("Everybody needs links again, and you must revoke leavers yourself.", "Alle brauchen wieder Links, und Ausgeschiedene müssen von Hand gesperrt werden.")}</p>
         <//>`}
       </div>`}

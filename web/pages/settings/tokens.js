@@ -1,6 +1,6 @@
 // The tokens with which programs call the API.
 
-import { Problem, call, path } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { translated } from "../common/language.js";
 import { html, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
@@ -16,7 +16,7 @@ export function Tokens() {
     if (/^\.{0,2}$/.test(name)) throw new Problem(400, translated("Type a name.", "Bitte einen Namen eingeben."));
     // Another role would sign that user out everywhere, and a leaver would come back.
     if (people?.some((user) => user.name === name && (user.role !== role || user.revoked))) throw new Problem(409, translated("Somebody with another role, or without access, has this name.", "Diesen Namen hat schon jemand mit anderer Rolle oder ohne Zugang."));
-    setMade(await call(path`/v1/people/${name}/tokens`, { method: "POST", json: { role, seconds: Number(fields.get("days")) * 86_400 } }));
+    setMade(await api("POST /v1/people/{name}/tokens", { name }, { json: { role, seconds: Number(fields.get("days")) * 86_400 } }));
     reload();
   };
   return html`<${Card} title="Tokens" problem=${problem}>
@@ -25,7 +25,7 @@ export function Tokens() {
       ${tokens.map(
         ({ user, token }) => html`<div key=${token.id} class="row spread">
             <span><bdi>${user.name}</bdi> <span class="badge">${user.role}</span><br /><small>${token.id} · ${translated(`until ${endOf(token)}`, `bis ${endOf(token)}`)}${!token.used_at && translated(" · never used", " · nie benutzt")}</small></span>
-            <${Change} title=${translated("Revoke the token", "Token sperren")} verb=${translated("Revoke", "Sperren")} onConfirm=${() => call(path`/v1/tokens/${token.id}`, { method: "DELETE" }).then(reload)}>
+            <${Change} title=${translated("Revoke the token", "Token sperren")} verb=${translated("Revoke", "Sperren")} onConfirm=${() => api("DELETE /v1/tokens/{id}", { id: token.id }).then(reload)}>
               <p>${translated(html`<bdi>${user.name}</bdi> loses this token at once.`, html`<bdi>${user.name}</bdi> verliert dieses Token sofort.`)}</p>
             <//>
           </div>

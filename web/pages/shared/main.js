@@ -1,22 +1,19 @@
 // The report behind a link that was passed on. The link's token follows `#`, and opens only this visit.
 
-import { call, path, presentToken } from "../common/api.js";
+import { api, presentToken } from "../common/api.js";
 import { language, longDate, translated } from "../common/language.js";
 import { html, render } from "../common/preact.js";
 import { Loading, useLoad } from "../common/ui.js";
 import { ReportView } from "../report/report.js";
-
-/** @import { Report } from "../report/types.js" */
 
 const texts = translated(
   { title: "Shelf report", gone: "This link has expired, or its report is deleted.", waiting: "No connection. Trying again." },
   { title: "Regalbericht", gone: "Dieser Link ist abgelaufen, oder sein Bericht ist gelöscht.", waiting: "Keine Verbindung. Neuer Versuch läuft." },
 );
 
-/** @returns {Promise<Report>} */
 async function load() {
-  const { visit } = await call("/v1/session");
-  return call(path`/v1/visits/${visit}/report?language=${language}`);
+  const { visit } = await api("GET /v1/session");
+  return api("GET /v1/visits/{id}/report", { id: String(visit), language });
 }
 
 function Shared() {

@@ -1,6 +1,6 @@
 // The way to an environment's provider and back. Both begin at `/signin/ENVIRONMENT`.
 
-import { Problem, call, path } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { signedIn } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
 
@@ -14,8 +14,9 @@ export const isBack = answer.has("code") || answer.has("error");
 /** @param {Session} [person] The person who gets the account. */
 export async function goToProvider(person) {
   // The provider's own session would sign in whoever has had this browser before.
+  /** @satisfies {Api.Schemas["NewAttempt"]} */
   const json = { fresh: Boolean(kept("company") ?? kept("attempt")), connect: Boolean(person) };
-  const { url, attempt } = await call(path`/v1/sign-in/${company}`, { method: "POST", json, person });
+  const { url, attempt } = await api("POST /v1/sign-in/{environment}", { environment: company }, { json, person });
   keep("attempt", attempt);
   location.assign(url);
 }
@@ -25,7 +26,7 @@ export async function comeBack() {
   // Anybody can put words into an address, so only the error's code is shown.
   if (answer.has("error")) throw new Problem(403, `The provider says: ${answer.get("error")?.replace(/\W/g, "").slice(0, 40)}`);
   const json = { attempt: kept("attempt") ?? "", code: answer.get("code") ?? "", state: answer.get("state") ?? "" };
-  await signedIn(await call(path`/v1/sign-in/${company}`, { method: "PUT", json }));
+  await signedIn(await api("PUT /v1/sign-in/{environment}", { environment: company }, { json }));
   localStorage.removeItem("attempt");
   location.replace("/");
 }

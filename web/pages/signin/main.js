@@ -1,7 +1,7 @@
 // Redeems the secret of a link. It follows `#`, and so reaches no log. That takes a tap, because mail scanners load links
 // and run their scripts.
 
-import { Problem, call } from "../common/api.js";
+import { Problem, api } from "../common/api.js";
 import { canConnect, companyPage, companyTexts } from "../common/company.js";
 import { inviterOf, whomToAsk } from "../common/inviter.js";
 import { language, translated } from "../common/language.js";
@@ -41,7 +41,7 @@ const texts = translated(
 const secret = location.hash.slice(1);
 
 async function signIn() {
-  const session = await call("/v1/session", { method: "POST", json: { secret } });
+  const session = await api("POST /v1/session", {}, { json: { secret } });
   await signedIn(session);
   keep("inviter", inviterOf(secret));
   location.replace((await canConnect(session).catch(() => false)) ? companyPage(session.environment) : "/");
