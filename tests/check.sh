@@ -24,7 +24,7 @@ while read -r file; do
   case "$file" in
     *.md | *.sh) ;;
     Cargo.* | .config/* | rust-toolchain.toml) echo "check: $file concerns all packages: also run make lint test" ;;
-    web/pages/* | web/tsconfig* | eslint.config.js | package*.json) lints[lint-pages]=1 ;;
+    web/pages/* | web/tsconfig* | web/*.d.ts | docs/openapi.json | tests/web/*.js | eslint.config.js | package*.json) lints[lint-pages]=1 ;;
     *.py | */pyproject.toml) lints[lint-python]=1 ;;
     tests/scripts/*) packages[rebound-core]=1 ;;
     *) for package in $(package_of "./$file"); do packages[$package]=1; done ;;

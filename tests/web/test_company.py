@@ -137,6 +137,7 @@ def test_after_signing_out_the_next_person_must_log_in(company, phone):
     assert company.arrives(phone)["name"] == "b@example.com"
 
 
+@pytest.mark.extra
 def test_while_the_provider_is_down_sessions_last_for_the_grace_and_admins_get_in(company, phone, desktop):
     company.enter(phone)
     company.configure(check_seconds=5, grace_seconds=20).raise_for_status()
@@ -156,7 +157,9 @@ def test_while_the_provider_is_down_sessions_last_for_the_grace_and_admins_get_i
     company.accounts["a"] |= {"groups": [], "hasgroups": True}
     company.tell()
     until("the cause is named", lambda: "overage" in str(company.api.get("/v1/environment/provider").json()["error"]))
-    assert not company.people()["a@example.com"]["revoked"]
+    until("she lapses", lambda: company.people()["a@example.com"]["account"] == "lapsed")
+    company.api.delete("/v1/environment/provider").raise_for_status()
+    until("she stays out", lambda: company.people()["a@example.com"]["account"] == "refused")
 
 
 def test_only_a_link_connects_an_account_to_a_person(company, phone, desktop):
@@ -228,3 +231,18 @@ def test_an_operator_sets_the_provider_on_her_page(company, desktop, phone):
     expect(desktop.get_by_text("within 60 minutes, or 24 hours")).to_be_visible()
     assert company.api.get("/v1/environment/provider").json()["provider"]["client_secret"] == ""
     assert company.enter(phone)["role"] == "rep"
+
+
+def test_what_was_known_only_by_name_is_revoked_and_forgotten_too(company, phone):
+    company.api.put("/v1/visits/v", json={"store": "101", "rep": "a@example.com"}).raise_for_status()
+    company.api.post(f"/v1/people/{company.enter(phone)['id']}/forget").raise_for_status()
+    assert company.visits()["v"]["rep"].startswith("(forgotten")
+    assert (
+        company.api.put("/v1/visits/w", json={"store": "101", "rep": "a@example.com"}).json()["rep"]
+        == "a@example.com~2"
+    )
+    link(company.cluster, company.environment, name="b@example.com")
+    company.api.delete("/v1/people/b@example.com").raise_for_status()
+    company.go(phone)
+    log_in(phone, "b")
+    expect(phone.get_by_role("alert")).to_contain_text("revoked")

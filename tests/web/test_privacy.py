@@ -65,6 +65,8 @@ def test_a_namesake_gets_neither_the_leavers_visits_nor_her_queue(north, network
     expect(phone.get_by_text("No visits in the last two weeks")).to_be_visible()
     assert phone.request.get(f"{north.url}/v1/visits/{visit}").status == 404
     assert (people(north.api)["rep-1 (former 1)"]["id"], north.photos(visit)) == (leaver, [])
+    north.api.patch("/v1/people/rep-1", json={"name": "rep-2"}).raise_for_status()
+    assert north.api.put("/v1/visits/v", json={"store": "101", "rep": "rep-1"}).json()["rep"] == "rep-2"
     north.sign_in(phone, leaver)
     north.receives(visit, 400)
 

@@ -206,8 +206,7 @@ async fn revoke_user(
     let name = service
         .current_people(call, timeout_us, &environment)
         .await?
-        .handle(&name)
-        .to_owned();
+        .handle(&name);
     let user = Subject::user(&environment, &name);
     service
         .check_manages(call, "Access/RevokeUser", timeout_us, &user, None)

@@ -106,16 +106,23 @@ impl Accounts {
                     }
                 }
                 _ => {
+                    // Without its provider, access that has lapsed must not come back.
+                    let ended = (!holder.is_confirmed(Time(wall_us()))).then(|| {
+                        Box::new(Account {
+                            until: None,
+                            ..account.clone()
+                        })
+                    });
                     self.change(
                         origin.clone(),
                         handle,
                         PersonChange::Account {
                             after: Some(account.written),
                             role,
-                            account: None,
+                            account: ended,
                         },
                     )
-                    .await?
+                    .await?;
                 }
             }
         }
@@ -258,7 +265,12 @@ async fn ask(
             let grant = grant?;
             Accounts::keep_token(account, key, grant.refresh_token);
             match grant.claims? {
-                None => Ok(role),
+                None if settings.roles.is_empty() => Ok(role),
+                None => {
+                    return Err(
+                        Error::Token("a refresh brings none, so her groups are unknown".to_owned()).into(),
+                    );
+                }
                 Some(claims) if claims.text("sub") != Some(&account.subject) => {
                     return Err(Error::Token("it is of another person".to_owned()).into());
                 }

@@ -62,7 +62,7 @@ pub async fn open_job(
         open.spec.region = service.host.store_region().to_owned();
     }
     for (_, rep) in open.labels.iter_mut().filter(|(key, _)| key == REP_LABEL) {
-        *rep = service.people(call.environment()).handle(rep).to_owned();
+        *rep = service.people(call.environment()).handle(rep);
     }
     let local = check_local(service, call, timeout_us, &open.photos).await;
     local.inspect_err(|error| audit_place(service, call, "Jobs/Open", error))?;
@@ -250,7 +250,7 @@ async fn list(
         filter: client::job_filter(&request),
     };
     for (_, rep) in query.filter.labels.iter_mut().filter(|(key, _)| key == REP_LABEL) {
-        *rep = service.people(call.environment()).sought(rep).to_owned();
+        *rep = service.people(call.environment()).handle(rep);
     }
     let page = if request.all_environments {
         allow(ADMIN, call).inspect_err(|error| service.audit(call, "Jobs/List", &error.message))?;

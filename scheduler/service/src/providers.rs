@@ -23,7 +23,7 @@ const DAY_SECONDS: u32 = 86_400;
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Settings {
     pub registration: Registration,
-    roles: BTreeMap<String, Role>,
+    pub roles: BTreeMap<String, Role>,
     default_role: Option<Role>,
     domain: String,
     name_claim: String,

@@ -306,7 +306,7 @@ impl Facts {
 }
 
 /// A lost file must not hold up other work. Views name it.
-fn unless_lost<T: Default>(outcome: Result<T, ApiError>) -> Result<T, ApiError> {
+pub(crate) fn unless_lost<T: Default>(outcome: Result<T, ApiError>) -> Result<T, ApiError> {
     match outcome {
         Err(lost) if lost.code == ErrorCode::NotFound => Ok(T::default()),
         other => other,

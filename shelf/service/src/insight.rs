@@ -63,7 +63,7 @@ async fn view(
     let today = facts.today().await?;
     let people = service.people(environment);
     if let Some(rep) = &mut query.rep {
-        *rep = people.sought(rep).to_owned();
+        *rep = people.handle(rep);
         if people.is_forgotten(rep) {
             people.show(rep);
         }
@@ -158,7 +158,8 @@ async fn days(
 ) -> Result<v1::InsightDaysReply, ApiError> {
     let (facts, environment) = (&service.facts, call.environment());
     facts.today().await?;
-    facts.forget_people(environment).await?;
+    // Nobody can export a day with a lost file, so that holds up no other day.
+    crate::facts::unless_lost(facts.forget_people(environment).await)?;
     let people = service.people(environment);
     let names = people
         .renamed()

@@ -137,6 +137,11 @@ pub fn tasks(
         task.note(&visit.answers);
         Some(task)
     };
+    gaps.retain(|_, views| {
+        !views
+            .iter()
+            .all(|(photo, gap)| is_above_packs(scene, *photo, gap))
+    });
     let mut tasks = Vec::from_iter(gaps.values().take(GAPS_MAX).filter_map(task));
     tasks.sort_by_key(|task| {
         let product = task
@@ -150,4 +155,18 @@ pub fn tasks(
         )
     });
     tasks
+}
+
+/// True if a third of a gap's floor runs through packs. It is then only the air above low goods.
+fn is_above_packs(scene: &Scene, photo: u32, gap: &Gap) -> bool {
+    let packs = scene.shelves[photo as usize]
+        .iter()
+        .flat_map(|shelf| &shelf.facings)
+        .map(|facing| facing.area);
+    let below =
+        packs.filter(|pack| pack.top < gap.area.bottom && gap.area.bottom < pack.bottom - pack.height() / 4);
+    3 * below
+        .map(|pack| (pack.right.min(gap.area.right) - pack.left.max(gap.area.left)).max(0))
+        .sum::<i32>()
+        > gap.area.width()
 }

@@ -33,7 +33,7 @@ pub enum Reason {
     LastVisit,
     /// The store must stock it, no photo shows it, and the tag has its price.
     Price,
-    /// It stands beside the gap, and has no tag of its own.
+    /// It stands beside the gap, and has no tag of its own or fewer facings than at the last visit.
     Neighbour,
     /// The store must stock it, no photo shows it, and its brand stands beside the gap.
     Brand,
@@ -71,6 +71,7 @@ pub struct Proposer<'a> {
     unseen: Vec<&'a Product>,
     /// Pairs of products that belong side by side, the left one first.
     pairs: Vec<([&'a str; 2], Reason)>,
+    last_rows: &'a [Vec<String>],
 }
 
 impl<'a> Proposer<'a> {
@@ -95,6 +96,7 @@ impl<'a> Proposer<'a> {
         Proposer {
             scene,
             rules,
+            last_rows: &visit.last_rows,
             unseen: unseen.filter_map(|sku| scene.catalogue.product(sku)).collect(),
             pairs: planned.chain(last).filter(|([a, b], _)| a != b).collect(),
         }
@@ -132,6 +134,15 @@ impl<'a> Proposer<'a> {
         all
     }
 
+    fn has_lost_facings(&self, sku: &str) -> bool {
+        self.last_rows
+            .iter()
+            .flatten()
+            .filter(|last| *last == sku)
+            .count()
+            > self.scene.facings(sku).len()
+    }
+
     fn by_neighbours(&self, photo: u32, gap: &Gap) -> Vec<(&'a str, Reason)> {
         let packs = &self.scene.packs[photo as usize];
         let (neighbours, mut found) = (beside(packs, gap.row, gap.area), Vec::new());
@@ -151,7 +162,7 @@ impl<'a> Proposer<'a> {
             let shares_tag = gap.tag.zip(pack.facing.tag).map(|(own, theirs)| own == theirs);
             if shares_tag == Some(true) || neighbours[1 - side].is_some_and(|other| other.sku == pack.sku) {
                 found.push((sku, Reason::Around));
-            } else if shares_tag.is_none() {
+            } else if shares_tag.is_none() || self.has_lost_facings(sku) {
                 found.push((sku, Reason::Neighbour));
             }
             let next = self

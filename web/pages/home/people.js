@@ -14,6 +14,8 @@ import { ROLES, RoleField, Terms, allPeople, endOf, makeLink, unusedLinks } from
 /** How many more people are shown at a time. */
 const STEP = 50;
 
+const hasLeft = (/** @type {Person} */ person) => person.revoked || person.account === "refused";
+
 /** @type {Record<string, string>} What the state of a person's account at the provider means. */
 const ACCOUNTS = {
   confirmed: translated("Company account", "Firmenkonto"),
@@ -35,14 +37,14 @@ export function People({ session, value: people, problem, reload, onList }) {
     const name = inviting?.person?.name ?? String(fields.get("name")).normalize().trim().replace(/\s+/g, " ");
     const role = String(fields.get("role"));
     if (/^\.{0,2}$/.test(name)) throw new Problem(400, translated("Type a name.", "Bitte einen Namen eingeben."));
-    const known = inviting?.person ?? (await allPeople()).find((one) => !one.revoked && one.name.toLowerCase() === name.toLowerCase());
+    const known = inviting?.person ?? (await allPeople()).find((one) => !hasLeft(one) && one.name.toLowerCase() === name.toLowerCase());
     if (known && !inviting?.person) {
       throw new Problem(409, translated(
         `${known.name} exists already, with the role ${known.role}. Use “New link” in the list, or choose another name.`,
         `${known.name} gibt es schon, mit der Rolle ${known.role}. Bitte „Neuer Link“ in der Liste verwenden oder einen anderen Namen wählen.`,
       ));
     }
-    setLink(await makeLink(name, role === known?.role && !known.revoked ? undefined : role, fields, known));
+    setLink(await makeLink(name, role === known?.role && !hasLeft(known) ? undefined : role, fields, known));
     reload();
   };
   const row = (/** @type {Person} */ person) => {
@@ -55,7 +57,7 @@ export function People({ session, value: people, problem, reload, onList }) {
       </span>
       ${person.name !== session.name && ROLES.includes(person.role) &&
       html`<span class="row">
-        <button class="link" onClick=${() => setInviting({ person })}>${person.revoked ? translated("Let in again", "Wieder zulassen") : translated("New link", "Neuer Link")}</button>
+        <button class="link" onClick=${() => setInviting({ person })}>${hasLeft(person) ? translated("Let in again", "Wieder zulassen") : translated("New link", "Neuer Link")}</button>
         <button class="link" onClick=${() => setChange({ person, Form: Rename })}>${translated("Rename", "Umbenennen")}</button>
         ${!person.revoked && html`<button class="link" onClick=${() => setChange({ person, Form: Revoke })}>${translated("Revoke", "Sperren")}</button>`}
         <button class="link" onClick=${() => setChange({ person, Form: Forget })}>${translated("Forget", "Vergessen")}</button>
@@ -63,7 +65,7 @@ export function People({ session, value: people, problem, reload, onList }) {
     </li>`;
   };
   const hasWords = searchFor(search);
-  const found = (people ?? []).filter((person) => person.revoked === showsLeavers && hasWords(person.name, person.role));
+  const found = (people ?? []).filter((person) => hasLeft(person) === showsLeavers && hasWords(person.name, person.role));
   /** @param {{currentTarget: HTMLInputElement}} event */
   const type = (event) => setSearch(event.currentTarget.value);
   return html`<section class="card stack">
@@ -72,7 +74,7 @@ export function People({ session, value: people, problem, reload, onList }) {
       <div class="row"><button onClick=${() => setInviting({})}>${translated("Add a person", "Person hinzufügen")}</button><button onClick=${onList}>${translated("Invite a list", "Liste einladen")}</button></div>
     </div>
     <input type="search" aria-label=${translated("Search people", "Personen suchen")} placeholder=${translated("Search people", "Personen suchen")} value=${search} onInput=${type} />
-    ${(showsLeavers || people?.some((person) => person.revoked)) &&
+    ${(showsLeavers || people?.some(hasLeft)) &&
     html`<label class="row"><input type="checkbox" checked=${showsLeavers} onChange=${() => setShowsLeavers(!showsLeavers)} />${translated("Show those who have left", "Ausgeschiedene anzeigen")}</label>`}
     <${ProblemNotice} problem=${problem} />
     ${people ? html`<ul class="stack">${found.slice(0, shown).map(row)}</ul>` : !problem && html`<${Loading} />`}
@@ -86,6 +88,11 @@ export function People({ session, value: people, problem, reload, onList }) {
       </label>
       <${RoleField} label=${translated("Role", "Rolle")} role=${inviting.person?.role} />
       ${inviting.person && html`<small>${translated("Another role signs this person out everywhere.", "Eine andere Rolle meldet diese Person überall ab.")}</small>`}
+      ${inviting.person?.account === "refused" &&
+      html`<p class="notice warn">${translated(
+        "If the provider admits her, she needs no link. A link disconnects her account, and she must connect it anew.",
+        "Wenn der Anbieter sie zulässt, ist kein Link nötig. Ein Link trennt ihr Konto, und sie muss es neu verbinden.",
+      )}</p>`}
       <${Terms} hasUnused=${unusedLinks(inviting.person).length > 0} />
     <//>`}
     ${link && !inviting &&

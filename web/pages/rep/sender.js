@@ -85,8 +85,10 @@ export function next() {
   const blocks = (blocker, change) =>
     blocker === change ||
     (blocker.visit === change.visit && (blocker.kind === "open" || (blocker.kind === "photo" && change.kind === "done")));
+  // Photos that have come from a deleted visit are older than their new one.
+  const unopened = waiting.filter((change) => change.kind === "open").map((change) => change.visit);
   waiting.sort((one, other) => (failedAt.get(one.visit) ?? 0) - (failedAt.get(other.visit) ?? 0));
-  return waiting.find((change) => !refused.some((blocker) => blocks(blocker, change)));
+  return waiting.find((change) => (change.kind === "open" || !unopened.includes(change.visit)) && !refused.some((blocker) => blocks(blocker, change)));
 }
 
 async function sendForever() {
@@ -148,7 +150,9 @@ async function send(change) {
  * @param {Problem} problem
  */
 async function checkRepeated({ kind, visit, subject }, problem) {
-  if (problem.status === 404 && (kind === "remove" || kind === "cancel")) return;
+  if (problem.status === 404 && kind === "remove") return;
+  // A server of an earlier release answers a cancellation with 404 too.
+  if (problem.status === 404 && kind === "cancel" && (await api("GET /v1/visits/{id}", { id: visit }).then(() => false, (other) => other.status === 404))) return;
   if (problem.status !== 409 || (kind !== "open" && kind !== "photo")) throw problem;
   const { photos } = await api("GET /v1/visits/{id}/photos", { id: visit }).catch((other) => Promise.reject(other.status === 404 ? problem : other));
   if (kind === "photo" && !photos.some(({ id }) => id === subject)) throw problem;

@@ -2,9 +2,8 @@
 
 import { endpoint, query } from "../common/api.js";
 import { photoUrl } from "../report/photos.js";
-import { newId } from "./camera.js";
-import { changes, enqueue, settle } from "./outbox.js";
-import { note } from "./unsent.js";
+import { changes, edit, enqueue, settle } from "./outbox.js";
+import { retry } from "./sender.js";
 
 /** @param {string} visit */
 const waitingOf = (visit) => changes.filter((change) => change.visit === visit && !change.isConfirmed);
@@ -29,12 +28,10 @@ export function discardAll(visit) {
 /** @type {(from: string, visit: string) => Promise<void>} */
 export async function movePhotos(from, visit) {
   const isDone = waitingOf(from).some(({ kind }) => kind === "done");
-  // One at a time, and the copy first: a full phone or a closed tab then loses nothing.
-  for (const old of unsentPhotos(from)) {
-    const [{ photo, isOriginal, scene }, subject] = [old, newId()];
-    note(subject, visit, subject);
-    await enqueue({ visit, kind: "photo", method: "PUT", url: photoUrl(visit, subject) + query({ scene }), subject, scene, photo, isOriginal });
-    settle(old, false);
+  // Each stays in its record, because a full phone has no room for a copy.
+  for (const change of unsentPhotos(from)) {
+    edit(change, { visit, url: photoUrl(visit, String(change.subject)) + query({ scene: change.scene }), upload: undefined, replaces: undefined });
+    retry(change);
   }
   if (isDone) await enqueue({ visit, kind: "done", ...endpoint("POST /v1/visits/{id}/done", { id: visit }) });
   discardAll(from);

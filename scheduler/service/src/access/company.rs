@@ -14,7 +14,7 @@ use rebound_oidc::{Attempt, Error, Provider};
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 
-use super::links::{session, signing_key};
+use super::links::{SESSION_LASTS, session, signing_key};
 use crate::accounts::{Accounts, seal, unseal};
 use crate::authz::{OPERATE, allow};
 use crate::backend::users::PROVIDED;
@@ -27,8 +27,6 @@ use crate::service::Service;
 
 /// How long a person may take at the provider.
 const ATTEMPT_LASTS: Duration = Duration::from_secs(1_800);
-/// She signs in again after this time, whatever the provider says.
-const SESSION_AGE_MAX: Duration = Duration::from_secs(30 * 86_400);
 
 /// What the browser keeps.
 #[derive(Serialize, Deserialize)]
@@ -229,7 +227,13 @@ async fn finish(
             )
         }
     };
-    if known.is_some_and(|(_, holder)| holder.revoked) {
+    // A revoked person who has never connected her account is known only by her name.
+    let by_name = || {
+        people
+            .find(&settings.name(&claims))
+            .filter(|(_, holder)| holder.person.account.is_none())
+    };
+    if known.or_else(by_name).is_some_and(|(_, holder)| holder.revoked) {
         return Err(ApiError::denied("your access was revoked; ask an operator"));
     }
     let role = settings
@@ -281,7 +285,7 @@ async fn finish(
         .and_then(|holder| Some(holder.person.account.as_ref()?.written));
     let bounds = Bounds {
         token: None,
-        until: Some(Time(wall_us() + micros(SESSION_AGE_MAX))),
+        until: Some(Time(wall_us() + micros(SESSION_LASTS))),
     };
     Ok(v1::SignInReply {
         session: session(

@@ -169,7 +169,7 @@ pub(super) fn holder_info((subject, holder): &(Subject, Holder)) -> v1::Holder {
         },
         account: account.to_owned(),
         role: role_name(holder.role),
-        revoked: holder.has_left(),
+        revoked: holder.revoked,
         made_us: holder.made.0,
         by: holder.by.clone(),
         expires_us: holder.until.map_or(0, |until| until.0),

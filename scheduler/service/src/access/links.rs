@@ -24,8 +24,8 @@ use crate::context::{CallContext, Login, Principal};
 use crate::error::ApiError;
 use crate::service::Service;
 
-/// How long a session lasts after its last renewal.
-const SESSION_LASTS: Duration = Duration::from_secs(30 * 86_400);
+/// How long a session lasts after its last renewal. With an account at a provider, renewals do not count.
+pub(super) const SESSION_LASTS: Duration = Duration::from_secs(30 * 86_400);
 /// How long a shared link is valid by default.
 const SHARE_LASTS: Duration = Duration::from_secs(7 * 86_400);
 /// How long a shared link is valid at most.
@@ -59,7 +59,7 @@ pub(super) async fn create_link(
     let handle = match role {
         _ if is_unnamed => name.to_owned(),
         Some(role) => service.handle_to_set(&people, name, role, true),
-        None => people.handle(name).to_owned(),
+        None => people.handle(name),
     };
     let handle = handle.as_str();
     let user = Subject::user(environment, handle);
@@ -252,7 +252,7 @@ pub(super) async fn share_report(
 /// If the caller has a session: a new one in its place, and when that expires.
 pub(super) fn renew(service: &Service, call: &CallContext) -> Option<(String, Time)> {
     let (
-        Login::Session { since, bounds },
+        Login::Session { since, mut bounds },
         Principal::Holder(Who::Client {
             environment,
             role,
@@ -262,6 +262,16 @@ pub(super) fn renew(service: &Service, call: &CallContext) -> Option<(String, Ti
     else {
         return None;
     };
+    if service
+        .people(environment)
+        .holders()
+        .get(name)
+        .is_some_and(|holder| holder.person.account.is_some())
+    {
+        bounds
+            .until
+            .get_or_insert(Time(wall_us() + micros(SESSION_LASTS)));
+    }
     let session = session(environment.clone(), name.clone(), core_role(*role), since, bounds);
     Some((session.sign(service.users.signing_key()?), session.expires))
 }

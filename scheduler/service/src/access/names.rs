@@ -1,8 +1,8 @@
 //! Whom a name means, and the calls that rename and forget a person.
 
-use rebound_core::query::GetSigningKey;
+use rebound_core::query::{GetSigningKey, ListVisits};
 use rebound_core::reply::CommandError;
-use rebound_core::state::access::{PersonChange, Role, Subject, with_ending};
+use rebound_core::state::access::{PersonChange, Role, Subject};
 use rebound_core::version::PEOPLE;
 use rebound_core::write::Person;
 use rebound_proto::v1;
@@ -45,14 +45,7 @@ impl Service {
             Some((handle, holder)) if !is_person || !holder.gives_way() || holder.id() == name => {
                 handle.clone()
             }
-            _ => {
-                let mut handles = [name.to_owned()]
-                    .into_iter()
-                    .chain((2..).map(|number: u64| with_ending(name, &format!("~{number}"))));
-                handles
-                    .find(|handle| !people.holders().contains_key(handle))
-                    .unwrap_or_default()
-            }
+            _ => people.unused_handle(name),
         }
     }
 
@@ -76,10 +69,16 @@ impl Service {
             holder => {
                 self.write_access(call, timeout_us, user_set(environment, handle, role))
                     .await?;
-                if !holder.is_some_and(|holder| holder.has_left() && holder.person.account.is_some()) {
+                if !holder.is_some_and(|holder| {
+                    holder
+                        .person
+                        .account
+                        .as_ref()
+                        .is_some_and(|account| account.until.is_none())
+                }) {
                     return Ok(());
                 }
-                // She may come back with another account.
+                // The provider has refused her. She may come back with another account.
                 PersonChange::Account {
                     after: None,
                     role,
@@ -146,7 +145,7 @@ async fn change(
 ) -> Result<v1::Holder, ApiError> {
     let people = service.current_people(call, timeout_us, environment).await?;
     service.must_know_people()?;
-    let (handle, forgets) = (people.handle(name), change == PersonChange::Forget);
+    let (handle, forgets) = (&*people.handle(name), change == PersonChange::Forget);
     let user = Subject::user(environment, handle);
     let known = service
         .check_manages(
@@ -168,12 +167,39 @@ async fn change(
             "the first admin keeps her name, and nobody forgets herself",
         ));
     }
-    // Her name must not lead to her pseudonym.
-    if (known.is_none() && !may_be_unlisted) || people.sought(name) != handle {
+    if known.is_none() && !may_be_unlisted {
         return Err(CommandError::NoSuchUser {
             user: Subject::user(environment, name),
         }
         .into());
+    }
+    // An app may have named her in visits before she had this name here.
+    let names = known.iter().flat_map(|holder| {
+        holder
+            .person
+            .account
+            .iter()
+            .map(|account| &*account.name)
+            .chain([holder.name(handle)])
+    });
+    for name in Vec::from_iter(names.filter(|name| forgets && !people.holders().contains_key(*name))) {
+        let hers = ListVisits {
+            rep: Some(name.to_owned()),
+            limit: 1,
+            ..ListVisits::default()
+        };
+        if !service.documents.read(environment, hers).await?.visits.is_empty() {
+            service
+                .write_access(
+                    call,
+                    timeout_us,
+                    Person {
+                        user: Subject::user(environment, name),
+                        change: Box::new(PersonChange::Forget),
+                    },
+                )
+                .await?;
+        }
     }
     service
         .write_access(

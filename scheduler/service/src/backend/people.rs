@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rebound_core::state::access::{Holder, alias};
+use rebound_core::state::access::{Holder, alias, with_ending};
 
 /// The users of one environment. Reps whom only an app has named are not among them: their handle is their name.
 #[derive(Default)]
@@ -74,26 +74,29 @@ impl People {
         }
     }
 
-    /// The handle that records have for an id or a name, also an earlier one.
-    pub fn handle<'a>(&'a self, name: &'a str) -> &'a str {
-        let earlier = || {
-            self.aliases.get(&alias(name)).filter(|handle| {
-                !self.holders.contains_key(name)
-                    && self.holders[*handle].person.aliases.contains(&alias(name))
-            })
-        };
-        self.handles
-            .get(name)
-            .or_else(earlier)
-            .map_or(name, String::as_str)
+    /// The handle that records have for an id or a name, also an earlier one. A forgotten person's name means somebody else.
+    pub fn handle(&self, name: &str) -> String {
+        let first = self.holders.get_key_value(name);
+        let earlier = self
+            .listed(name)
+            .filter(|(_, holder)| holder.person.aliases.contains(&alias(name)));
+        let known = earlier
+            .into_iter()
+            .chain(first)
+            .find(|(_, holder)| !holder.person.is_forgotten);
+        self.find(name)
+            .or(known)
+            .map_or_else(|| self.unused_handle(name), |(handle, _)| handle.clone())
     }
 
-    /// Like [`Self::handle`], for a search. A forgotten person's name gives a handle that no record has.
-    pub fn sought<'a>(&'a self, name: &'a str) -> &'a str {
-        match self.handle(name) {
-            handle if self.is_forgotten(handle) && !self.handles.contains_key(name) => "(nobody)",
-            handle => handle,
-        }
+    /// The name itself, or else the first of `NAME~2`, `NAME~3`, … that no user has.
+    pub fn unused_handle(&self, name: &str) -> String {
+        let mut handles = [name.to_owned()]
+            .into_iter()
+            .chain((2..).map(|number: u64| with_ending(name, &format!("~{number}"))));
+        handles
+            .find(|handle| !self.holders.contains_key(handle))
+            .unwrap_or_default()
     }
 
     pub fn is_forgotten(&self, handle: &str) -> bool {

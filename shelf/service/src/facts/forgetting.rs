@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use jiff::civil::Date;
 use rebound_insight::Day;
-use rebound_service::ApiError;
+use rebound_service::{ApiError, ErrorCode};
 
 use super::keeper::{PAUSE, PAUSE_MAX, failed};
 use super::{Facts, unless_lost};
@@ -47,7 +47,10 @@ impl Facts {
         drop(self.writing.lock(environment).await);
         let mut outcome = Ok(());
         for date in self.days(environment).await?.into_keys() {
-            outcome = outcome.and(self.forget_on(environment, date, &pseudonyms).await);
+            match self.forget_on(environment, date, &pseudonyms).await {
+                Err(lost) if lost.code == ErrorCode::NotFound => outcome = Err(lost),
+                other => other?,
+            }
         }
         outcome?;
         self.want_sums(environment, None).await;

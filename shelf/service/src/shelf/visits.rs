@@ -35,7 +35,7 @@ pub(super) async fn open_visit(
     call: &CallContext,
     mut request: v1::OpenVisitRequest,
 ) -> Result<v1::VisitReply, ApiError> {
-    request.rep = service.people(call.environment()).handle(&request.rep).to_owned();
+    request.rep = service.people(call.environment()).handle(&request.rep);
     if let Some(rep) = call.rep() {
         if !request.rep.is_empty() && request.rep != rep {
             return Err(ApiError::denied(
@@ -248,7 +248,7 @@ pub(super) async fn visits(
     mut request: v1::VisitsRequest,
 ) -> Result<v1::VisitsReply, ApiError> {
     let people = service.people(call.environment());
-    request.rep = people.sought(&request.rep).to_owned();
+    request.rep = people.handle(&request.rep);
     let state = match v1::VisitState::try_from(request.state) {
         Ok(v1::VisitState::Unspecified) => None,
         Ok(v1::VisitState::Open) => Some(VisitState::Open),

@@ -37,6 +37,19 @@ fn the_tag_the_neighbours_the_plan_and_the_last_visit_say_what_belongs_there() {
         .report()
         .rows();
     assert_eq!(likeliest(&again), Some(("bran".into(), Reason::LastVisit)));
+    let mut fewer = Visited::pictured(catalogue(), &["oat=99 _=3?? ?"]);
+    fewer.visit.last_rows = vec![vec!["oat".into(); 2]];
+    assert_eq!(likeliest(&fewer), Some(("oat".into(), Reason::Neighbour)));
+}
+
+#[test]
+fn the_air_above_packs_is_no_task() {
+    let mut visited = Visited::new(catalogue(), &["corn _ corn"]);
+    assert_eq!(visited.report().gaps.len(), 1);
+    let shelf = visited.shelves[0].as_mut().unwrap();
+    let pack = shelf.facings[0].area;
+    shelf.gaps[0].area = [pack.left, pack.top - 50, pack.right, pack.top + 5].into();
+    assert_eq!(visited.report().gaps, []);
 }
 
 #[test]

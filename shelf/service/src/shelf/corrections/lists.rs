@@ -57,7 +57,7 @@ pub async fn corrections(
     let (documents, environment, key) = (
         &service.documents,
         call.environment(),
-        author_key(people.sought(&request.author)),
+        author_key(&people.handle(&request.author)),
     );
     let (mut authors, own, index) = tokio::try_join!(
         authors(documents, environment),
