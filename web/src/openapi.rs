@@ -55,6 +55,7 @@ pub(crate) fn complete(routes: &utoipa::openapi::OpenApi) -> String {
         "session": {"type": "apiKey", "in": "cookie", "name": SECURE_COOKIE},
     });
     report::add_to(&mut api["components"]["schemas"]);
+    flatten_job(&mut api["components"]["schemas"]);
     api["security"] = json!([{"token": []}, {"session": []}]);
     for path in values(&mut api["paths"]) {
         for (method, operation) in path.as_object_mut().into_iter().flatten() {
@@ -64,6 +65,28 @@ pub(crate) fn complete(routes: &utoipa::openapi::OpenApi) -> String {
         }
     }
     format!("{api:#}\n")
+}
+
+/// Describes a job as one object. Clients that were generated from earlier descriptions know no `JobSummary`.
+fn flatten_job(schemas: &mut Value) {
+    let shared = schemas
+        .as_object_mut()
+        .and_then(|all| all.remove("JobSummary"))
+        .unwrap_or_default();
+    let parts = [&schemas["Job"]["allOf"][1], &shared];
+    let properties = serde_json::Map::from_iter(
+        parts
+            .iter()
+            .filter_map(|part| part["properties"].as_object().cloned())
+            .flatten(),
+    );
+    let required = Vec::from_iter(
+        parts
+            .iter()
+            .filter_map(|part| part["required"].as_array())
+            .flatten(),
+    );
+    schemas["Job"] = json!({"type": "object", "description": schemas["Job"]["description"], "properties": properties, "required": required});
 }
 
 fn values(object: &mut Value) -> impl Iterator<Item = &mut Value> {

@@ -197,9 +197,9 @@ class Invitee(TypedDict):
     role: str
 
 
-class JobSummary(TypedDict):
+class Job(TypedDict):
     """
-    What the command line and the HTTP API say alike about a job.
+    A list of photos that share one recogniser.
     """
 
     cancelled: int
@@ -208,17 +208,30 @@ class JobSummary(TypedDict):
     environment: str
     expected_done_at: NotRequired[str | None]
     failed: int
+    id: str
     labels: dict[str, str]
     late: int
     name: str
     opened_at: NotRequired[str | None]
     parameters: NotRequired[Any]
+    photos: int
     priority: int
     recogniser: str
+    running: int
+    state: str
     succeeded: int
     usd: float
     waiting: int
     waiting_for: NotRequired[str | None]
+
+
+class JobPage(TypedDict):
+    """
+    Jobs, the newest first.
+    """
+
+    jobs: list[Job]
+    next: NotRequired[str | None]
 
 
 class LearntPicture(TypedDict):
@@ -1312,26 +1325,6 @@ class InventoryItem(TypedDict):
     state: NotRequired[str | None]
     stray: NotRequired[bool]
     usd_per_month: NotRequired[float | None]
-
-
-class Job(JobSummary):
-    """
-    A list of photos that share one recogniser.
-    """
-
-    id: str
-    photos: int
-    running: int
-    state: str
-
-
-class JobPage(TypedDict):
-    """
-    Jobs, the newest first.
-    """
-
-    jobs: list[Job]
-    next: NotRequired[str | None]
 
 
 class MapDecision(TypedDict):

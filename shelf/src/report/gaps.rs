@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::proposals::{Proposer, Reason};
 use super::scene::Scene;
 use super::{Region, Report};
-use crate::geometry::Area;
 use crate::language::Texts;
 use crate::shelf::{Gap, ItemRef, Tag};
 use crate::visit::{Answer, Photo, Verdict, Visit};
@@ -166,7 +165,5 @@ fn is_above_packs(scene: &Scene, photo: u32, gap: &Gap) -> bool {
         .map(|facing| facing.area);
     let below =
         packs.filter(|pack| pack.top < gap.area.bottom && gap.area.bottom < pack.bottom - pack.height() / 4);
-    let width =
-        |pack: Area| i64::from(pack.right.min(gap.area.right)) - i64::from(pack.left.max(gap.area.left));
-    3 * below.map(|pack| width(pack).max(0)).sum::<i64>() > i64::from(gap.area.width())
+    3.0 * below.map(|pack| pack.shared(gap.area)[0].max(0.0)).sum::<f64>() > f64::from(gap.area.width())
 }

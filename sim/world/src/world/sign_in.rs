@@ -29,7 +29,9 @@ impl World {
         let delegated = |command| Command::Delegated {
             command: Box::new(command),
         };
-        let command = match rng.within(0, 20) {
+        // Only every second run changes people, so that the others keep their share of the rarer requests.
+        let changes_people = self.seed.is_multiple_of(2);
+        let command = match rng.within(0, if changes_people { 20 } else { 16 }) {
             0..=3 => {
                 let user = Subject::user(&environment, &name);
                 let own = state.access().holder(&user).and_then(|holder| holder.role);
@@ -64,7 +66,7 @@ impl World {
                 user: Subject::user(&environment, &name),
                 session: Time(rng.within(1, NAMES)),
             },
-            16..=19 => {
+            16..=19 if changes_people => {
                 let user = Subject::user(&environment, &format!("person {}", rng.within(1, 3)));
                 let name = format!("name {}", rng.within(1, 2));
                 let change = match rng.within(0, 5) {
