@@ -26,7 +26,7 @@ export function companyPage(environment) {
  * @param {Session} session
  */
 export async function canConnect(session) {
-  return !session.connected && !["admin", "monitor"].includes(session.role) && Boolean((await api("GET /v1/environment/provider")).provider);
+  return !session.connected && !["admin", "monitor"].includes(session.role) && Boolean((await api("GET /v1/environment/provider", {}, { person: session })).provider);
 }
 
 /**

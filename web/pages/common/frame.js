@@ -37,7 +37,7 @@ export function start(Page) {
         <a class="brand" href="/"><img src="/assets/common/logo.svg" alt="" width="24" height="24" />Rebound</a>
         <nav aria-label=${translated("Pages", "Seiten")}>${session && pagesOf(session).map(link)}</nav>
         ${session && html`<small><bdi>${session.name}</bdi> · ${session.role} · <bdi>${session.environment}</bdi></small>`}
-        ${hasGerman && html`<small><button class="link" lang=${translated("de", "en")} onClick=${switchLanguage}>${translated("Deutsch", "English")}</button></small>`}
+        ${hasGerman && html`<button class="link" lang=${translated("de", "en")} onClick=${switchLanguage}>${translated("Deutsch", "English")}</button>`}
       </header>
       ${session
         ? html`<${Page} session=${session} />`
