@@ -41,7 +41,7 @@ class Company(Tenant):
         return self.arrives(page)
 
     def arrives(self, page):
-        page.wait_for_selector("html[data-kept] a[href='#new']")
+        expect(page.locator("html[data-kept] a[href='#new'], [role=alert]")).to_have_text("New visit")
         return self.session(page).json()
 
     def session(self, page):

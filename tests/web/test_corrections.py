@@ -73,10 +73,9 @@ def test_corrections_revise_report_and_facts_and_only_approved_ones_give_picture
     team.run("visit", "undo", "a", theirs)
     assert (facings(rep, "our0"), learnt()) == (1, 0)
 
-    last = office.correct("product", places[:1], sku="rival")
-    office.delete()
+    office.correct("product", places[:1], sku="rival")
     assert learnt() == 1
-    office.undo(last["id"])
+    office.delete()
     assert learnt() == 0
 
 
@@ -132,7 +131,7 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
 
     sign_in(desktop, team.cluster, team.environment, "view=corrections", "operator")
     desktop.get_by_role("link", name="2 waiting").click()
-    tap(desktop, "Approve")
+    desktop.get_by_role("button", name="Approve", exact=True).first.click()
     expect(desktop.get_by_text("Approved by page-operator")).to_be_visible()
     step(desktop, "corrections")
     desktop.get_by_role("link", name="Visit", exact=True).first.click()

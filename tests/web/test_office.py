@@ -175,7 +175,7 @@ def test_it_begins_with_what_changed_most_and_each_view_has_the_apis_figures(
         check_figures(page.locator(".tiles"), newest(office, view, **currency)[0])
         page.get_by_label("By", exact=True).select_option(by)
         expect(page.locator(".breakdown th").first).to_have_text(by.title())
-        rows = newest(office, view, by=by, sort="key" if view in ["share", "prices"] else "lowest", **currency)
+        rows = newest(office, view, by=by, sort={"share": "highest", "prices": "key"}.get(view, "lowest"), **currency)
         for at, row in enumerate(rows[:3]):
             shown = page.locator(".breakdown tbody tr").nth(at)
             expect(shown).to_contain_text(row["key"][by])
