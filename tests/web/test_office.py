@@ -264,7 +264,7 @@ def test_a_pack_without_a_look_is_named_and_the_name_taken_back(office: Cluster,
     pack = until("the report", lambda: api.get("/v1/unknown-packs").json()["packs"], seconds=10)[0]
     sign_in(page, office, "default", "view=packs", "operator")
     page.get_by_role("button", name="By group").click()
-    expect(page.locator(".samples svg image")).to_have_count(1)
+    expect(page.locator(".samples .thumbnail img")).to_have_js_property("naturalWidth", 160)
     step(page, "packs")
     page.get_by_role("button", name="Search the catalogue").click()
     page.get_by_role("button", name="Name the group").click()
@@ -417,6 +417,6 @@ def test_an_operator_previews_and_confirms_a_catalogue(
     products = reader.get_by_role("list", name="Products")
     expect(products.locator("b")).to_have_text(["Jam", "Nuts", "Tea 0", "Tea 1", "Tea 2", MARKUP])
     products.locator("img").scroll_into_view_if_needed()
-    expect(products.locator("img")).to_have_js_property("naturalWidth", 256)
+    expect(products.locator("img")).to_have_js_property("naturalWidth", 160)
     expect(reader.get_by_role("button", name="Upload files")).to_have_count(0)
     step(reader, "catalogue-narrow")

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rebound_aws::{allowlist, chain};
 use rebound_service::backend::oidc::{HttpRequest, HttpResponse, Transport};
+use reqwest::header::{CONNECTION, HeaderValue};
 use reqwest::{Client, Url};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -47,6 +48,10 @@ impl Transport for ProviderCalls {
             )));
         }
         *request.timeout_mut() = Some(TIMEOUT);
+        // A provider may close an idle connection just as it is used again, and a code cannot be sent twice.
+        request
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
         let mut answer = self.client.execute(request).await.map_err(failed)?;
         let mut whole = HttpResponse::default();
         *whole.status_mut() = answer.status();
