@@ -36,7 +36,7 @@ impl Service {
         Ok(())
     }
 
-    /// The handle of the user who is to get `role` under this name or id. It is unused if she is a new person.
+    /// Returns the handle of the user with this name or id. For a new person, it returns a handle that no user has.
     ///
     /// A leaver comes back only by her id. But the name of a program, or of the holder of a certificate, is its identity.
     pub(super) fn handle_to_set(&self, people: &People, name: &str, role: Role, is_link: bool) -> String {
