@@ -40,7 +40,7 @@ impl Authenticator {
                  --invitation".to_owned(),
             ),
             Proof::Anonymous | Proof::Web if let Some(token) = bearer(headers) => {
-                self.users.bearer(token, |hash| self.audit.used(hash))
+                return self.users.bearer(token, |hash| self.audit.used(hash));
             }
             Proof::Plain | Proof::Anonymous if is_open => Ok(Principal::Local),
             Proof::Plain | Proof::Anonymous | Proof::Web => Ok(Principal::Stranger),

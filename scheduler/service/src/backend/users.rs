@@ -3,9 +3,11 @@
 //! the entry.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rebound_core::reply::RequestError;
 use rebound_core::state::State;
 use rebound_core::state::access::{Holder, Purpose, Role as CoreRole, Secret, SignOuts, SigningKey, Subject};
 use rebound_core::types::{Index, ReplicaId, Time};
@@ -15,7 +17,7 @@ use tokio::sync::watch;
 
 use super::People;
 use super::tickets::{self, Grant, Ticket};
-use super::{FIRST_ADMIN, Host};
+use super::{ApiError, FIRST_ADMIN, Host};
 use crate::principal::{Login, Principal};
 
 /// The error for a token that is not valid. It does not reveal whether the token was ever valid.
@@ -40,6 +42,8 @@ pub struct Users(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     applied: RwLock<Applied>,
+    /// The time of the last entry that `applied` reflects, in µs.
+    applied_at: AtomicU64,
     /// Wakes the tasks that wait for a change.
     changes: watch::Sender<()>,
     clock: Option<PlayedClock>,
@@ -97,6 +101,11 @@ impl Users {
 
     /// Copies the state's users, secrets and members, if they have changed.
     pub fn update(&self, state: &State) {
+        self.copy_changes(state);
+        self.0.applied_at.store(state.now().0, Ordering::Release);
+    }
+
+    fn copy_changes(&self, state: &State) {
         let access = state.access();
         let cluster = (state.meta().members_changed, state.version());
         let is_current = |known: &Applied| known.changed == access.changed() && known.cluster == cluster;
@@ -322,12 +331,27 @@ impl Users {
 
     /// Authenticates a stored token, a session or a shared link. Calls `record_use` with a stored token's hash, unless
     /// the last recorded use is less than an hour old.
-    pub fn bearer(&self, token: &str, record_use: impl FnOnce([u8; 32])) -> Result<Principal, String> {
+    pub fn bearer(&self, token: &str, record_use: impl FnOnce([u8; 32])) -> Result<Principal, ApiError> {
         if !token.starts_with(tickets::PREFIX) {
-            let holder = self.token_holder(token, record_use).ok_or(NO_TOKEN)?;
+            let holder = self
+                .token_holder(token, record_use)
+                .ok_or_else(|| ApiError::unauthenticated(NO_TOKEN))?;
             return Ok(Principal::Holder(holder));
         }
-        let ticket = self.ticket(token).ok_or(NO_TICKET)?;
+        let applied_at = Time(self.0.applied_at.load(Ordering::Acquire));
+        let ticket = match self.signing_key().and_then(|key| Ticket::verify(token, key)) {
+            Some(ticket) if self.accepts(&ticket) => ticket,
+            // This server has not applied the sign-in yet, so it cannot judge. Callers repeat after this error.
+            Some(Ticket {
+                grants: Grant::Session(_),
+                since,
+                expires,
+                ..
+            }) if since > applied_at && time(expires) > SystemTime::now() => {
+                return Err(RequestError::NotLeader { leader: None }.into());
+            }
+            _ => return Err(ApiError::unauthenticated(NO_TICKET)),
+        };
         Ok(match ticket.grants {
             Grant::Session(role) => Principal::Holder(Who::Client {
                 environment: ticket.environment,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, Request};
 use rebound_proto::{ACTOR_KEY, ENVIRONMENT_KEY, STALE_KEY};
-use rebound_service::{ApiError, CallContext, Claims};
+use rebound_service::{ApiError, CallContext, Claims, ErrorCode};
 use rebound_shelf_service::ShelfService;
 use rebound_tls::Proof;
 use tonic::body::Body;
@@ -51,6 +51,9 @@ impl Guard {
 
     /// Records a call whose credentials were refused.
     fn audit_stranger(&self, remote: &Remote, name: &str, error: &ApiError) {
+        if error.code != ErrorCode::Unauthenticated {
+            return;
+        }
         let who = match &*remote.proof {
             Proof::Certificate(certificate) => Some(&certificate.name.who),
             _ => None,
@@ -118,8 +121,8 @@ mod tests {
     use rebound_core::state::{Founder, State};
     use rebound_core::types::ReplicaId;
     use rebound_proto::v1;
+    use rebound_service::Principal;
     use rebound_service::jobs::Jobs;
-    use rebound_service::{ErrorCode, Principal};
     use rebound_tls::{Role, Who};
     use tonic::Code;
     use tonic::codegen::Service as _;

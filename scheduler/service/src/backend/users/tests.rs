@@ -62,7 +62,10 @@ fn a_token_ends_with_its_users_role() {
     }
     assert!(users.bearer("secret", |_| {}).is_ok());
     apply(&mut state, &users, set(CoreRole::Admin));
-    assert_eq!(users.bearer("secret", |_| {}), Err(NO_TOKEN.to_owned()));
+    assert_eq!(
+        users.bearer("secret", |_| {}),
+        Err(ApiError::unauthenticated(NO_TOKEN))
+    );
 }
 
 #[test]
@@ -118,6 +121,35 @@ fn a_session_ends_with_its_time_its_token_and_its_user() {
         apply(&mut state, &users, set(role));
         assert_eq!(valid(), [false; 3], "{role:?}");
     }
+}
+
+#[test]
+fn a_server_that_lags_does_not_end_a_new_session() {
+    let (mut state, leader, follower) = (State::new(), Users::default(), Users::default());
+    let set = |role| Command::UserSet {
+        environment: "north".into(),
+        name: "ada".into(),
+        role,
+    };
+    let (to, key) = (rebound_core::version::WEB, SigningKey([1; 32]));
+    apply(&mut state, &follower, Command::FinalizeUpgrade { to });
+    apply(&mut state, &follower, Command::SetSigningKey { key });
+    apply(&mut state, &leader, set(CoreRole::Rep));
+    let session = Ticket {
+        environment: "north".into(),
+        name: "ada".into(),
+        since: state.now(),
+        bounds: Default::default(),
+        expires: Time(state.now().0 + 3_600_000_000),
+        grants: Grant::Session(CoreRole::Rep),
+    }
+    .sign(key);
+    let refusal = || follower.bearer(&session, |_| {}).err();
+    assert_eq!(refusal(), Some(RequestError::NotLeader { leader: None }.into()));
+    follower.update(&state);
+    assert_eq!(refusal(), None);
+    apply(&mut state, &follower, set(CoreRole::Reader));
+    assert_eq!(refusal(), Some(ApiError::unauthenticated(NO_TICKET)));
 }
 
 #[test]
