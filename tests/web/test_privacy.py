@@ -67,6 +67,7 @@ def test_a_namesake_gets_neither_the_leavers_visits_nor_her_queue(north, network
     assert (people(north.api)["rep-1 (former 1)"]["id"], north.photos(visit)) == (leaver, [])
     north.api.patch("/v1/people/rep-1", json={"name": "rep-2"}).raise_for_status()
     assert north.api.put("/v1/visits/v", json={"store": "101", "rep": "rep-1"}).json()["rep"] == "rep-2"
+    assert "nobody has this id" in north.api.post(f"/v1/people/{leaver}000/links", json={"role": "rep"}).text
     north.sign_in(phone, leaver)
     north.receives(visit, 400)
 

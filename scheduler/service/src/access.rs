@@ -151,7 +151,7 @@ async fn set_user(
     let people = service
         .current_people(call, request.timeout_us, &request.environment)
         .await?;
-    let handle = service.handle_to_set(&people, &request.name, role, false);
+    let handle = service.handle_to_set(&people, &request.name, role, false)?;
     people::check_new_secret(call, &request, &handle, role)
         .inspect_err(|error| service.audit(call, "Access/SetUser", &error.message))?;
     let v1::SetUserRequest {

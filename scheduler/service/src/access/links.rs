@@ -58,7 +58,7 @@ pub(super) async fn create_link(
     let people = service.current_people(call, timeout_us, environment).await?;
     let handle = match role {
         _ if is_unnamed => name.to_owned(),
-        Some(role) => service.handle_to_set(&people, name, role, true),
+        Some(role) => service.handle_to_set(&people, name, role, true)?,
         None => people.handle(name),
     };
     let handle = handle.as_str();

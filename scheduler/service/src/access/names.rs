@@ -2,7 +2,7 @@
 
 use rebound_core::query::{GetSigningKey, ListVisits};
 use rebound_core::reply::CommandError;
-use rebound_core::state::access::{PersonChange, Role, Subject};
+use rebound_core::state::access::{Holder, PersonChange, Role, Subject};
 use rebound_core::version::PEOPLE;
 use rebound_core::write::Person;
 use rebound_proto::v1;
@@ -39,13 +39,22 @@ impl Service {
     /// Returns the handle of the user with this name or id. For a new person, it returns a handle that no user has.
     ///
     /// A leaver comes back only by her id. But the name of a program, or of the holder of a certificate, is its identity.
-    pub(super) fn handle_to_set(&self, people: &People, name: &str, role: Role, is_link: bool) -> String {
+    pub(super) fn handle_to_set(
+        &self,
+        people: &People,
+        name: &str,
+        role: Role,
+        is_link: bool,
+    ) -> Result<String, ApiError> {
         let is_person = (is_link || role == Role::Rep) && self.users.version() >= PEOPLE;
         match people.find(name) {
             Some((handle, holder)) if !is_person || !holder.gives_way() || holder.id() == name => {
-                handle.clone()
+                Ok(handle.clone())
             }
-            _ => people.unused_handle(name),
+            None if name.starts_with(Holder::ID_PREFIX) => {
+                Err(ApiError::invalid("name", "nobody has this id"))
+            }
+            _ => Ok(people.unused_handle(name)),
         }
     }
 
@@ -69,16 +78,10 @@ impl Service {
             holder => {
                 self.write_access(call, timeout_us, user_set(environment, handle, role))
                     .await?;
-                if !holder.is_some_and(|holder| {
-                    holder
-                        .person
-                        .account
-                        .as_ref()
-                        .is_some_and(|account| account.until.is_none())
-                }) {
+                if !holder.is_some_and(Holder::is_refused) {
                     return Ok(());
                 }
-                // The provider has refused her. She may come back with another account.
+                // She may come back with another account.
                 PersonChange::Account {
                     after: None,
                     role,
@@ -86,16 +89,56 @@ impl Service {
                 }
             }
         };
-        self.write_access(
-            call,
-            timeout_us,
-            Person {
-                user,
-                change: Box::new(change),
-            },
-        )
-        .await
+        self.change_person(call, timeout_us, user, change).await
     }
+
+    async fn change_person(
+        &self,
+        call: &CallContext,
+        timeout_us: u64,
+        user: Subject,
+        change: PersonChange,
+    ) -> Result<(), ApiError> {
+        let change = Box::new(change);
+        self.write_access(call, timeout_us, Person { user, change }).await
+    }
+
+    /// Returns the handle that a name means, and its user if it has one. The caller must be allowed to change her.
+    async fn person_to_change(
+        &self,
+        call: &CallContext,
+        rpc: &'static str,
+        timeout_us: u64,
+        environment: &str,
+        name: &str,
+    ) -> Result<(String, Option<Holder>), ApiError> {
+        let handle = self
+            .current_people(call, timeout_us, environment)
+            .await?
+            .handle(name);
+        self.must_know_people()?;
+        let user = Subject::user(environment, &handle);
+        let holder = self.check_manages(call, rpc, timeout_us, &user, None).await?;
+        if (&*handle, environment) == FIRST_ADMIN {
+            return Err(ApiError::invalid("name", "the first admin keeps her name"));
+        }
+        Ok((handle, holder))
+    }
+
+    fn person_info(&self, environment: &str, handle: &str) -> v1::Holder {
+        let (user, people) = (Subject::user(environment, handle), self.people(environment));
+        let holder = people.holders().get(handle).cloned();
+        let mut info = holder
+            .map(|holder| holder_info(&(user, holder)))
+            .unwrap_or_default();
+        people.show(&mut info.by);
+        info
+    }
+}
+
+fn no_such_user(environment: &str, name: &str) -> ApiError {
+    let user = Subject::user(environment, name);
+    CommandError::NoSuchUser { user }.into()
 }
 
 pub(super) async fn rename_user(
@@ -103,20 +146,24 @@ pub(super) async fn rename_user(
     call: &CallContext,
     request: v1::RenameUserRequest,
 ) -> Result<v1::Holder, ApiError> {
+    let (timeout_us, environment) = (request.timeout_us, &*request.environment);
     let name = rebound_text::plain_name(&request.new_name);
     // A path cannot have the first two.
-    if [".", ".."].contains(&name.as_str()) || (name.as_str(), request.environment.as_str()) == FIRST_ADMIN {
+    if [".", ".."].contains(&&*name)
+        || name.starts_with(Holder::ID_PREFIX)
+        || (&*name, environment) == FIRST_ADMIN
+    {
         return Err(ApiError::invalid("name", "is reserved; choose another one"));
     }
-    change(
-        service,
-        call,
-        request.timeout_us,
-        (&request.environment, &request.name),
-        false,
-        PersonChange::Rename(name),
-    )
-    .await
+    let (handle, holder) = service
+        .person_to_change(call, "Access/RenameUser", timeout_us, environment, &request.name)
+        .await?;
+    holder.ok_or_else(|| no_such_user(environment, &request.name))?;
+    let user = Subject::user(environment, &handle);
+    service
+        .change_person(call, timeout_us, user, PersonChange::Rename(name))
+        .await?;
+    Ok(service.person_info(environment, &handle))
 }
 
 pub(super) async fn forget_user(
@@ -124,101 +171,39 @@ pub(super) async fn forget_user(
     call: &CallContext,
     request: v1::ForgetUserRequest,
 ) -> Result<v1::Holder, ApiError> {
-    change(
-        service,
-        call,
-        request.timeout_us,
-        (&request.environment, &request.name),
-        request.unlisted,
-        PersonChange::Forget,
-    )
-    .await
-}
-
-async fn change(
-    service: &Service,
-    call: &CallContext,
-    timeout_us: u64,
-    (environment, name): (&str, &str),
-    may_be_unlisted: bool,
-    change: PersonChange,
-) -> Result<v1::Holder, ApiError> {
-    let people = service.current_people(call, timeout_us, environment).await?;
-    service.must_know_people()?;
-    let (handle, forgets) = (&*people.handle(name), change == PersonChange::Forget);
-    let user = Subject::user(environment, handle);
-    let known = service
-        .check_manages(
-            call,
-            if forgets {
-                "Access/ForgetUser"
-            } else {
-                "Access/RenameUser"
-            },
-            timeout_us,
-            &user,
-            None,
-        )
+    let (timeout_us, environment) = (request.timeout_us, &*request.environment);
+    let (handle, holder) = service
+        .person_to_change(call, "Access/ForgetUser", timeout_us, environment, &request.name)
         .await?;
-    if (handle, environment) == FIRST_ADMIN || forgets && (handle, environment) == (call.actor(), call.home())
-    {
-        return Err(ApiError::invalid(
-            "name",
-            "the first admin keeps her name, and nobody forgets herself",
-        ));
+    if (&*handle, environment) == (call.actor(), call.home()) {
+        return Err(ApiError::invalid("name", "nobody forgets herself"));
     }
-    if known.is_none() && !may_be_unlisted {
-        return Err(CommandError::NoSuchUser {
-            user: Subject::user(environment, name),
+    let mut names = match &holder {
+        Some(holder) => {
+            let provided = holder.person.account.iter().map(|account| &*account.name);
+            Vec::from_iter(provided.chain([holder.name(&handle)]))
         }
-        .into());
-    }
+        None if request.unlisted && !request.name.starts_with(Holder::ID_PREFIX) => Vec::new(),
+        None => return Err(no_such_user(environment, &request.name)),
+    };
+    let forget = |handle: &str| {
+        let user = Subject::user(environment, handle);
+        service.change_person(call, timeout_us, user, PersonChange::Forget)
+    };
     // An app may have named her in visits before she had this name here.
-    let names = known.iter().flat_map(|holder| {
-        holder
-            .person
-            .account
-            .iter()
-            .map(|account| &*account.name)
-            .chain([holder.name(handle)])
-    });
-    for name in Vec::from_iter(names.filter(|name| forgets && !people.holders().contains_key(*name))) {
+    names.retain(|name| !service.people(environment).holders().contains_key(*name));
+    for name in names {
         let hers = ListVisits {
             rep: Some(name.to_owned()),
             limit: 1,
             ..ListVisits::default()
         };
         if !service.documents.read(environment, hers).await?.visits.is_empty() {
-            service
-                .write_access(
-                    call,
-                    timeout_us,
-                    Person {
-                        user: Subject::user(environment, name),
-                        change: Box::new(PersonChange::Forget),
-                    },
-                )
-                .await?;
+            forget(name).await?;
         }
     }
-    service
-        .write_access(
-            call,
-            timeout_us,
-            Person {
-                user: user.clone(),
-                change: Box::new(change),
-            },
-        )
-        .await?;
-    let people = service.people(environment);
-    let mut changed = people
-        .holders()
-        .get(handle)
-        .map(|holder| holder_info(&(user, holder.clone())))
-        .unwrap_or_default();
-    people.show(&mut changed.by);
-    Ok(changed)
+    forget(&handle).await?;
+    Ok(service.person_info(environment, &handle))
 }
 
 pub(super) async fn unmatched(

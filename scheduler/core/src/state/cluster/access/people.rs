@@ -87,9 +87,12 @@ pub fn with_ending(name: &str, ending: &str) -> String {
 }
 
 impl Holder {
+    /// Begins each id, and no new name.
+    pub const ID_PREFIX: &str = "pid_";
+
     /// Identifies a user for good.
     pub fn id(&self) -> String {
-        format!("p{:x}", self.first_entry())
+        format!("{}{:x}", Self::ID_PREFIX, self.first_entry())
     }
 
     fn first_entry(&self) -> EntryId {
@@ -111,12 +114,15 @@ impl Holder {
 
     /// True if she was revoked, or her provider has refused her.
     pub fn has_left(&self) -> bool {
-        self.revoked
-            || self
-                .person
-                .account
-                .as_ref()
-                .is_some_and(|account| account.until.is_none())
+        self.revoked || self.is_refused()
+    }
+
+    /// True if her provider has refused her.
+    pub fn is_refused(&self) -> bool {
+        self.person
+            .account
+            .as_ref()
+            .is_some_and(|account| account.until.is_none())
     }
 
     /// True if a namesake may take her name.
