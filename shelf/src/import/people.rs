@@ -135,6 +135,11 @@ fn fault(one: &Invitee, known: Option<&Known>, earlier: Option<u64>) -> Option<(
         .find(|text| text.starts_with(['=', '+', '-', '@', '#']));
     Some(if !name.contains(char::is_alphanumeric) || is_blank(name) {
         ("has no name".to_owned(), "add one")
+    } else if name.contains(char::is_control) {
+        (
+            "has an invisible character in its name".to_owned(),
+            "type the name again",
+        )
     } else if let Some(text) = formula {
         (
             format!("`{text}` looks like a formula or a comment"),
@@ -477,6 +482,10 @@ mod tests {
         assert_eq!(
             list(b"name,role\na,admin"),
             ["2: a list cannot give the role `admin`"]
+        );
+        assert_eq!(
+            list(b"name\na\x1bb"),
+            ["2: has an invisible character in its name"]
         );
         assert_eq!(list(b"First name\nNULL\na"), ["2: has no name", "a/rep//true"]);
         assert_eq!(list(b"name\n\n"), ["0: names nobody"]);
