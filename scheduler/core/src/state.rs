@@ -47,7 +47,7 @@ use work::workers::Workers;
 
 pub use cluster::access::{self, Access, Holder, Purpose, Secret, Subject};
 pub use cluster::audit::{self, AuditRecord, AuditTrail};
-pub use cluster::environments::{Counts, Environment, Quota};
+pub use cluster::environments::{Counts, DEFAULT_RECOGNISER, Environment, Quota};
 pub use cluster::limit_use::LimitUse;
 pub use cluster::members::{Founder, Member, PeerRefusal, Role, Voters, admits};
 pub use cluster::outages::Outages;

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::try_join_all;
 use rebound_core::command::Finish;
 use rebound_core::limits::REPORT_LASTS;
 use rebound_core::query::VisitView;
@@ -28,6 +29,8 @@ const BY_AUTHOR: &str = "corrections/";
 /// The name of the list of approved denials. It also has the approved packs that recognition had named rightly: they
 /// keep a denial from the real product.
 const DENIALS: &str = "denials";
+/// How many lists a removal reads at once. A rep who deletes a photo waits for all of them.
+const LISTS_AT_ONCE: usize = 32;
 /// Maximum number of corrections in a list. The oldest go.
 const IN_LIST_MAX: usize = 200;
 
@@ -205,8 +208,9 @@ pub async fn remove_where(
         .await?
         .into_iter()
         .map(|(name, ..)| name);
-    for name in Vec::from_iter(lists.chain([DENIALS.to_owned()])) {
-        change(documents, by, &name, |all| all.retain_mut(|lesson| !edit(lesson))).await?;
+    for names in Vec::from_iter(lists.chain([DENIALS.to_owned()])).chunks(LISTS_AT_ONCE) {
+        let remove = |all: &mut Vec<Correction>| all.retain_mut(|lesson| !edit(lesson));
+        try_join_all(names.iter().map(|name| change(documents, by, name, remove))).await?;
     }
     Ok(())
 }

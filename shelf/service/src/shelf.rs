@@ -237,7 +237,8 @@ async fn read_catalogue(
             },
         )
     };
-    if !people.pseudonyms().is_empty() {
+    if people.holders().values().any(|holder| holder.person.is_forgotten) {
+        // The repacked catalogue may have more parts than the stored one, so only part 0 is sure to exist.
         let first = load(request.revision, 0).await?;
         if let Some(packed) =
             &*without_forgotten(service, call.environment(), first.revision, people.clone()).await?

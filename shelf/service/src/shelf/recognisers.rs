@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rebound_core::command::SetQuota;
 use rebound_core::query::ListWorkers;
+use rebound_core::state::DEFAULT_RECOGNISER;
 use rebound_proto::v1;
 use rebound_service::operator::Operator;
 use rebound_service::recognisers::Recognisers;
@@ -11,7 +12,7 @@ use rebound_service::{ApiError, CallContext};
 
 use crate::service::ShelfService;
 
-/// The recognisers for shelves that ship. The first is the default.
+/// The recognisers for shelves that ship.
 const SHIPPED: [&str; 3] = ["shelf", "shelf-large", "shelf-text"];
 
 pub(super) async fn choose_recogniser(
@@ -27,7 +28,7 @@ pub(super) async fn choose_recogniser(
     let own = environments
         .into_iter()
         .find(|own| own.name == environment && !own.recogniser.is_empty());
-    let mut recogniser = own.map_or(SHIPPED[0].to_owned(), |own| own.recogniser);
+    let mut recogniser = own.map_or(DEFAULT_RECOGNISER.to_owned(), |own| own.recogniser);
     let pushed = Recognisers(service)
         .list(call, v1::VersionsRequest::default())
         .await?

@@ -83,7 +83,7 @@ pub struct Environment {
 }
 
 /// The recogniser of visits if neither they nor their environment name one.
-const DEFAULT_RECOGNISER: &str = "shelf";
+pub const DEFAULT_RECOGNISER: &str = "shelf";
 
 impl Environment {
     /// The recogniser of visits that name none.
