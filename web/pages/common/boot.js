@@ -6,7 +6,13 @@ addEventListener(
   ({ target }) => {
     /** @type {(english: string, german: string) => void} */
     const say = (english, german) => {
-      const textContent = navigator.language.startsWith("de") ? german : english;
+      let language = navigator.language;
+      try {
+        language = localStorage.getItem("language") ?? language;
+      } catch {
+        // A browser without site data has no choice stored.
+      }
+      const textContent = language.startsWith("de") ? german : english;
       document.body.replaceChildren(Object.assign(document.createElement("p"), { className: "notice warn", role: "alert", textContent }));
     };
     if (target instanceof HTMLScriptElement) {
