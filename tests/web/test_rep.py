@@ -177,6 +177,8 @@ def test_a_refused_photo_holds_back_done_until_the_rep_decides(
     Image.effect_noise((640, 480), 30).save(tmp_path / "photo.jpg")
     use_link(phone, link(cluster, environment))
     visit = open_visit(phone, "S1", is_known=False)
+    # Chromium may send a request past the route while the service worker takes the page over.
+    phone.wait_for_function("() => navigator.serviceWorker.controller?.state === 'activated'")
     too_large = {"status": 413, "detail": "too large for this proxy"}
     phone.context.route(re.compile("/photos/"), lambda route: route.fulfill(status=413, json=too_large), times=1)
     take(phone, tmp_path / "photo.jpg")
