@@ -169,6 +169,11 @@ test-browsers: test-tools quick ## One visit of a rep in WebKit and in Firefox; 
 	@bash deploy/setup.sh browsers
 	@$(ENV) xvfb-run --auto-servernum $(PYTEST) tests/web/other_browsers.py $(PYTEST_FLAGS)
 
+.PHONY: test-from
+test-from: test-tools quick ## People, sessions and queued photos in a rolling upgrade from the programs in OLD=DIR
+	@[ -x "$(OLD)/rebound" ] || { echo "test-from: OLD=DIR must have rebound and rebound-agent of an earlier release" >&2; exit 1; }
+	@$(ENV) REBOUND_OLD_BIN="$(OLD)" $(PYTEST) tests/web/old_release.py $(PYTEST_FLAGS)
+
 .PHONY: fuzz-phones
 fuzz-phones: test-tools quick ## Two tenants on one phone with a bad network, in Chromium, for SEEDS=100 seeds from FIRST
 	@$(ENV) REBOUND_SEEDS=$(FIRST):$(SEEDS) $(PYTEST) tests/web/test_phone_storms.py $(PYTEST_FLAGS)
