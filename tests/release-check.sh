@@ -23,6 +23,7 @@ planted planted
 aws test-aws
 aws test-boot
 aws queue
+processes test-extra
 processes test-long
 processes test-large
 processes upgrade

@@ -14,6 +14,10 @@ concurrency:
 
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run, .ci/run extra]
     runs-on: ubuntu-24.04
     # Debian 12 as root, so that .ci/run can install what it needs.
     container:
@@ -34,4 +38,4 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true
-      - run: .ci/run
+      - run: ${{ matrix.command }}
