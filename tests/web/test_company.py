@@ -101,6 +101,17 @@ def test_she_stays_one_person_through_a_new_address_a_new_key_and_a_new_leader(c
     assert "example.com" not in company.cluster.run("audit", "list", "-o", "json")
 
 
+def test_a_provider_gives_nobody_a_name_that_looks_like_an_id(company, phone):
+    company.accounts["a"]["email"] = "pid_3a9c41d2e0"
+    company.tell()
+    assert company.enter(phone)["name"] == "pid_3a9c41d2e0 (2)"
+
+    company.enter(phone, "b")
+    company.accounts["b"]["email"] = company.people()["pid_3a9c41d2e0 (2)"]["id"]
+    company.tell()
+    assert company.enter(phone, "b")["name"] == "b@example.com"
+
+
 def test_a_leaver_loses_access_but_neither_her_visit_nor_her_photos(company, phone, step):
     company.configure(check_seconds=5).raise_for_status()
     company.enter(phone)

@@ -68,6 +68,7 @@ def test_a_namesake_gets_neither_the_leavers_visits_nor_her_queue(north, network
     north.api.patch("/v1/people/rep-1", json={"name": "rep-2"}).raise_for_status()
     assert north.api.put("/v1/visits/v", json={"store": "101", "rep": "rep-1"}).json()["rep"] == "rep-2"
     assert "nobody has this id" in north.api.post(f"/v1/people/{leaver}000/links", json={"role": "rep"}).text
+    assert north.api.post("/v1/people/pid_north/links", json={"role": "rep"}).is_success
     north.sign_in(phone, leaver)
     north.receives(visit, 400)
 

@@ -18,7 +18,7 @@ use ring::{aead, hmac};
 use tokio::time::{Instant, sleep};
 
 use crate::backend::incidents::{self, Failure};
-use crate::backend::{Node, NodeError, Origin, Users, wall_us};
+use crate::backend::{Node, NodeError, Origin, People, Users, wall_us};
 use crate::providers::{NoRole, Providers, Settings};
 
 /// How many people of one environment are asked about at once.
@@ -204,9 +204,10 @@ impl Accounts {
             .holders()
             .get(handle)
             .and_then(|holder| holder.person.account.as_deref());
-        if old.is_some_and(|old| {
+        let is_renamed = old.is_some_and(|old| {
             old.subject == account.subject && old.name == people.name(handle) && old.name != account.name
-        }) {
+        });
+        if is_renamed && !People::is_reserved(&origin.by.environment, &account.name) {
             match self
                 .change(origin.clone(), handle, PersonChange::Rename(account.name.clone()))
                 .await

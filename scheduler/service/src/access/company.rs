@@ -18,7 +18,7 @@ use super::links::{SESSION_LASTS, session, signing_key};
 use crate::accounts::{Accounts, seal, unseal};
 use crate::authz::{OPERATE, allow};
 use crate::backend::users::PROVIDED;
-use crate::backend::{FIRST_ADMIN, wall_us};
+use crate::backend::{People, wall_us};
 use crate::context::{CallContext, Login};
 use crate::documents::unless_damaged;
 use crate::error::{ApiError, ErrorCode};
@@ -263,7 +263,7 @@ async fn finish(
             .chain((2..).map(|number: u64| with_ending(&account.name, &format!(" ({number})"))));
         let is_free = |name: &String| {
             people.find(name).is_none_or(|(_, holder)| holder.gives_way())
-                && (name.as_str(), environment) != FIRST_ADMIN
+                && !People::is_reserved(environment, name)
         };
         let (name, account) = (
             names.find(is_free).unwrap_or_default(),

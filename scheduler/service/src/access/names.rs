@@ -51,9 +51,7 @@ impl Service {
             Some((handle, holder)) if !is_person || !holder.gives_way() || holder.id() == name => {
                 Ok(handle.clone())
             }
-            None if name.starts_with(Holder::ID_PREFIX) => {
-                Err(ApiError::invalid("name", "nobody has this id"))
-            }
+            None if Holder::looks_like_id(name) => Err(ApiError::invalid("name", "nobody has this id")),
             _ => Ok(people.unused_handle(name)),
         }
     }
@@ -148,11 +146,7 @@ pub(super) async fn rename_user(
 ) -> Result<v1::Holder, ApiError> {
     let (timeout_us, environment) = (request.timeout_us, &*request.environment);
     let name = rebound_text::plain_name(&request.new_name);
-    // A path cannot have the first two.
-    if [".", ".."].contains(&&*name)
-        || name.starts_with(Holder::ID_PREFIX)
-        || (&*name, environment) == FIRST_ADMIN
-    {
+    if People::is_reserved(environment, &name) {
         return Err(ApiError::invalid("name", "is reserved; choose another one"));
     }
     let (handle, holder) = service
@@ -183,7 +177,7 @@ pub(super) async fn forget_user(
             let provided = holder.person.account.iter().map(|account| &*account.name);
             Vec::from_iter(provided.chain([holder.name(&handle)]))
         }
-        None if request.unlisted && !request.name.starts_with(Holder::ID_PREFIX) => Vec::new(),
+        None if request.unlisted && !Holder::looks_like_id(&request.name) => Vec::new(),
         None => return Err(no_such_user(environment, &request.name)),
     };
     let forget = |handle: &str| {

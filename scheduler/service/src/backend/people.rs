@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use rebound_core::state::access::{Holder, alias, with_ending};
 
+use super::FIRST_ADMIN;
+
 /// The users of one environment. Reps whom only an app has named are not among them: their handle is their name.
 #[derive(Default)]
 pub struct People {
@@ -48,6 +50,12 @@ impl People {
             aliases,
             version,
         }
+    }
+
+    /// True for a name that neither a renaming nor a provider may give, because it would not lead to its bearer.
+    pub fn is_reserved(environment: &str, name: &str) -> bool {
+        // A path cannot have the first two.
+        [".", ".."].contains(&name) || Holder::looks_like_id(name) || (name, environment) == FIRST_ADMIN
     }
 
     /// All of them by their handles, with leavers and the forgotten.

@@ -311,13 +311,14 @@ impl Users {
                 .is_none_or(|hash| known.secrets.contains_key(&hash))
     }
 
-    fn ticket(&self, token: &str) -> Option<Ticket> {
-        Ticket::verify(token, self.signing_key()?).filter(|ticket| self.accepts(ticket))
+    /// The ticket in a token that this cluster has signed. It may have ended.
+    fn signed_ticket(&self, token: &str) -> Option<Ticket> {
+        Ticket::verify(token, self.signing_key()?)
     }
 
     /// What kind of proof a bearer token is, and when it ends.
     pub fn login(&self, token: &str) -> Login {
-        if let Some(ticket) = self.ticket(token) {
+        if let Some(ticket) = self.signed_ticket(token).filter(|ticket| self.accepts(ticket)) {
             let Ticket { since, bounds, .. } = ticket;
             return match ticket.grants {
                 Grant::Session(_) => Login::Session { since, bounds },
@@ -339,7 +340,7 @@ impl Users {
             return Ok(Principal::Holder(holder));
         }
         let applied_at = Time(self.0.applied_at.load(Ordering::Acquire));
-        let ticket = match self.signing_key().and_then(|key| Ticket::verify(token, key)) {
+        let ticket = match self.signed_ticket(token) {
             Some(ticket) if self.accepts(&ticket) => ticket,
             // This server has not applied the sign-in yet, so it cannot judge. Callers repeat after this error.
             Some(Ticket {

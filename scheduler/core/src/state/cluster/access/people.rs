@@ -87,8 +87,13 @@ pub fn with_ending(name: &str, ending: &str) -> String {
 }
 
 impl Holder {
-    /// Begins each id, and no new name.
-    pub const ID_PREFIX: &str = "pid_";
+    const ID_PREFIX: &str = "pid_";
+
+    /// True if this has the form of an id, whether or not somebody has it.
+    pub fn looks_like_id(text: &str) -> bool {
+        text.strip_prefix(Self::ID_PREFIX)
+            .is_some_and(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+    }
 
     /// Identifies a user for good.
     pub fn id(&self) -> String {
