@@ -336,7 +336,8 @@ fn is_header(row: &Row<'_>) -> bool {
             || has(PRINCIPAL)
             || has(EMAIL)
             || has(FIRST)
-            || has(LAST))
+            || has(LAST)
+            || (row.line == 1 && has(ROLE) && row.cells().count() == 1))
 }
 
 /// False if the row was read with the wrong separator.
@@ -488,6 +489,7 @@ mod tests {
             ["2: has an invisible character in its name"]
         );
         assert_eq!(list(b"First name\nNULL\na"), ["2: has no name", "a/rep//true"]);
+        assert_eq!(list(b"role\nrep"), ["2: has no name"]);
         assert_eq!(list(b"name\n\n"), ["0: names nobody"]);
         assert_eq!(list(&b"a\n".repeat(ROWS_MAX + 1)), ["0: has more than 1000 rows"]);
     }
