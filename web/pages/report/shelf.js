@@ -133,6 +133,8 @@ function Scene({ report, scene, showsLast, onCorrected }) {
     html`<div class="panoramas" tabindex="0" role="img" aria-label=${label}>
       ${panoramasOf(shown, scene).map((panorama) => html`<${PanoramaView} report=${shown} panorama=${panorama} scale=${scale} ...${propsFor(panorama)} />`)}
     </div>`;
+  // Hundreds of marks would hold up the report's first frame. They come with the next one, which knows the width.
+  const ofThis = (/** @type {Panorama} */ own) => ({ colours: width > 0 && colours, missing: own.missing, ...marking.propsFor(own) });
   const ofLast = (/** @type {Panorama} */ own) => ({
     colours: showsLast && colours,
     missing: lacking.filter(({ panorama }) => last?.panoramas?.[panorama] === own).map(({ box }) => box),
@@ -156,7 +158,7 @@ function Scene({ report, scene, showsLast, onCorrected }) {
       <button aria-label=${texts.zoomOut} disabled=${zoom === 1} onClick=${() => setZoom(zoom / 2)}>−</button>
       <button aria-label=${texts.zoomIn} disabled=${zoom === ZOOM_MAX} onClick=${() => setZoom(zoom * 2)}>+</button>
     </div>
-    ${picture(report, counted, (panorama) => ({ colours, missing: panorama.missing, ...marking.propsFor(panorama) }))}
+    ${picture(report, counted, ofThis)}
     ${last && html`<small>${texts.lastWhole}, ${longDate(last.day)}</small>${picture(last, texts.lastWhole, ofLast)}`}
     <ul class="marks">
       ${[...colours].map(([brand, color]) => brands.has(brand) && html`<li><i class="branded" style=${{ color }} /><bdi>${brand}</bdi></li>`)}
