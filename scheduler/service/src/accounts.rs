@@ -207,7 +207,13 @@ impl Accounts {
         let is_renamed = old.is_some_and(|old| {
             old.subject == account.subject && old.name == people.name(handle) && old.name != account.name
         });
-        if is_renamed && !People::is_reserved(&origin.by.environment, &account.name) {
+        if is_renamed && People::is_reserved(&origin.by.environment, &account.name) {
+            tracing::warn!(
+                handle,
+                why = "the new name is reserved",
+                "a person keeps her earlier name"
+            );
+        } else if is_renamed {
             match self
                 .change(origin.clone(), handle, PersonChange::Rename(account.name.clone()))
                 .await
