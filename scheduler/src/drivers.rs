@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod backups;
+pub mod child;
 pub mod cloud;
 pub mod credentials;
 pub mod disk;

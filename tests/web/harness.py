@@ -8,7 +8,6 @@ import json
 import os
 import re
 import shutil
-import signal
 import socket
 import subprocess
 import sys
@@ -131,16 +130,6 @@ class Server(Process):
             port.bind(("127.0.0.1", 0))
         self.address, self.peer, self.http, self.web = (f"127.0.0.1:{port.getsockname()[1]}" for port in self.ports)
         self.url = f"http://{self.web}"
-
-    def kill(self) -> None:
-        """Ends the server's children too, as systemd does. A test restore would go on writing to the data directory."""
-        if self.process and self.process.poll() is None:
-            self.process.send_signal(signal.SIGSTOP)
-            for status in [Path("/proc", name, "status") for name in os.listdir("/proc") if name.isdigit()]:
-                with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                    if b"\nPPid:\t%d\n" % self.process.pid in status.read_bytes():
-                        os.kill(int(status.parent.name), signal.SIGKILL)
-        super().kill()
 
     def start(self) -> None:
         """Starts the server again, and waits until it answers."""

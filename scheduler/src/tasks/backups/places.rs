@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use rebound_core::types::Index;
 use serde::Deserialize;
-use tokio::process::Command;
 
 use crate::config::{Config, PlaceConfig};
 use crate::drivers::backups::{Place, PlaceError};
+use crate::drivers::child;
 use crate::drivers::memory::Memory;
 
 /// The kind of error in the JSON of `rebound operator backup`, if the fault may pass.
@@ -74,7 +74,7 @@ impl Places for ConfiguredPlaces {
         let made = tokio::fs::create_dir(scratch).await;
         made.map_err(|error| format!("{}: {error}", scratch.display()))?;
         let here = std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
-        let mut command = Command::new(here.with_file_name("rebound"));
+        let mut command = child::command(&here.with_file_name("rebound"));
         command.args([
             "operator",
             "backup",
@@ -102,7 +102,7 @@ impl Places for ConfiguredPlaces {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let child = command.kill_on_drop(true).spawn();
+        let child = command.spawn();
         let child = child.map_err(|error| format!("`rebound` does not start: {error}"))?;
         if let Some(id) = child.id() {
             // If memory runs out, the kernel shall end the test and not the server. Without this it still works.

@@ -9,10 +9,10 @@ use rebound_pricer::feed::{Parsed, parse};
 use rebound_pricer::file::{bytes, name};
 use rebound_pricer::on_demand::OnDemand;
 use rebound_pricer::pool::ZoneNames;
-use tokio::process::Command;
 use tokio::sync::watch;
 
 use crate::config::{CloudConfig, Config};
+use crate::drivers::child;
 
 /// The program that asks AWS. It lies beside this one.
 const PROGRAM: &str = "rebound-pricer";
@@ -79,7 +79,7 @@ pub async fn fetch(cloud: &CloudConfig, folder: &Path) -> Result<OnDemand, Strin
     let here = std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
     let program = here.with_file_name(PROGRAM);
     std::fs::create_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-    let mut command = Command::new(&program);
+    let mut command = child::command(&program);
     command.arg("list").arg("--dir").arg(folder);
     for region in &cloud.region {
         command.args(["--region", &region.name]);
@@ -87,7 +87,7 @@ pub async fn fetch(cloud: &CloudConfig, folder: &Path) -> Result<OnDemand, Strin
     if !cloud.address.is_empty() {
         command.args(["--address", &cloud.address]);
     }
-    let ended = command.stdin(Stdio::null()).kill_on_drop(true).output();
+    let ended = command.stdin(Stdio::null()).output();
     let ended = tokio::time::timeout(FETCH_TIMEOUT, ended).await;
     let ended = ended.map_err(|_| format!("{PROGRAM} did not end within {FETCH_TIMEOUT:?}"))?;
     let ended = ended.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
