@@ -230,7 +230,7 @@ impl<'a> App<'a> {
         }
     }
 
-    /// Sends a photo in three calls, as the web door of any server does.
+    /// Sends a photo until the answer is final.
     pub async fn upload(
         &self,
         visit: &str,
@@ -238,34 +238,44 @@ impl<'a> App<'a> {
         replaces: &str,
         content: &Bytes,
     ) -> Result<v1::AddUploadReply, ApiError> {
-        self.repeat(async |leader| {
-            let check = v1::CheckUploadRequest {
-                visit: visit.to_owned(),
-                photo: photo.to_owned(),
-                replaces: replaces.to_owned(),
-                bytes: content.len() as u64,
-                ..Default::default()
-            };
-            let message = v1::StoreUploadRequest {
-                compare_only: Uploads(leader).check(&self.call, check.clone()).await?.known,
-                content: content.clone(),
-                last: true,
-            };
-            let (door, messages) = (
-                pick(self.cluster.machines.running()),
-                stream::iter([Ok(message)]).boxed(),
-            );
-            let receipt = on(door, async |door| Uploads(door).store(&self.call, messages).await).await?;
-            let add = v1::AddUploadRequest {
-                visit: check.visit,
-                photo: check.photo,
-                replaces: check.replaces,
-                source: Some(v1::add_upload_request::Source::Receipt(receipt)),
-                ..Default::default()
-            };
-            Uploads(leader).add(&self.call, add).await
-        })
-        .await
+        self.repeat(async |leader| self.upload_once(leader, visit, photo, replaces, content).await)
+            .await
+    }
+
+    /// Sends a photo in three calls, as the web door of any server does.
+    pub async fn upload_once(
+        &self,
+        leader: &ShelfService,
+        visit: &str,
+        photo: &str,
+        replaces: &str,
+        content: &Bytes,
+    ) -> Result<v1::AddUploadReply, ApiError> {
+        let check = v1::CheckUploadRequest {
+            visit: visit.to_owned(),
+            photo: photo.to_owned(),
+            replaces: replaces.to_owned(),
+            bytes: content.len() as u64,
+            ..Default::default()
+        };
+        let message = v1::StoreUploadRequest {
+            compare_only: Uploads(leader).check(&self.call, check.clone()).await?.known,
+            content: content.clone(),
+            last: true,
+        };
+        let (door, messages) = (
+            pick(self.cluster.machines.running()),
+            stream::iter([Ok(message)]).boxed(),
+        );
+        let receipt = on(door, async |door| Uploads(door).store(&self.call, messages).await).await?;
+        let add = v1::AddUploadRequest {
+            visit: check.visit,
+            photo: check.photo,
+            replaces: check.replaces,
+            source: Some(v1::add_upload_request::Source::Receipt(receipt)),
+            ..Default::default()
+        };
+        Uploads(leader).add(&self.call, add).await
     }
 
     pub async fn close(&self, visit: &str) {

@@ -10,6 +10,7 @@ use rebound_service::{ApiError, ErrorCode};
 use rebound_shelf::report::Report;
 use rebound_shelf_service::insight::Insight;
 use rebound_shelf_service::shelf::Shelf;
+use rebound_shelf_service::uploads::Uploads;
 
 use crate::app::{App, call};
 use crate::checks;
@@ -294,6 +295,28 @@ fn a_rebuild_replaces_damaged_lists_of_facts() {
         wait(MINUTE).await;
         checks::facts(cluster, &checks::stored_reports(cluster).await).await;
         assert_eq!(App::vitals(cluster).await.lost, 0);
+    });
+}
+
+/// The reps of the seeds always send a photo again. That puts a lost file back, and so hides its loss.
+#[test]
+fn a_photo_whose_reply_was_lost_is_whole_without_a_second_try() {
+    story(Setup::THREE, async |cluster, app| {
+        app.open("monday", 0, "").await;
+        let (leader, mut acknowledged) = (cluster.machines.leader().unwrap(), 0);
+        leader.node.queue.suffer(Trouble::LosesReplies, 15, MINUTE);
+        for id in (0..60).map(|id| id.to_string()) {
+            let sent = app.upload_once(&leader.shelf, "monday", &id, "", &blank()).await;
+            acknowledged += usize::from(sent.is_ok());
+        }
+        wait(MINUTE).await;
+        let photos = call!(app, Uploads.list, ListUploadsRequest { visit: "monday" })
+            .unwrap()
+            .photos;
+        assert!(photos.len() > acknowledged, "no photo was added without a reply");
+        for photo in photos {
+            assert_eq!(app.photo("monday", &photo.id).await, Some(blank()));
+        }
     });
 }
 
