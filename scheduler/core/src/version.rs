@@ -97,6 +97,8 @@ pub const WHOLE_SHELF: u16 = 16;
 /// From this version on, a user can be renamed and forgotten, and have an account at a provider
 /// ([`crate::state::access::Person`]).
 pub const PEOPLE: u16 = 16;
+/// From this version on, a job pays for its attempts on a machine that the cloud does not list as running yet.
+pub const UNLISTED_COST: u16 = 16;
 
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.

@@ -9,6 +9,7 @@ use rebound_core::state::EndReason;
 use rebound_core::state::Ledger;
 use rebound_core::state::MachineObservation;
 use rebound_core::types::*;
+use rebound_core::version::UNLISTED_COST;
 
 use crate::harness::*;
 
@@ -309,4 +310,33 @@ fn machines_that_end_before_their_agent_comes_are_counted_like_those_that_never_
         assert_eq!(machine.ending.map(|(why, _)| why), Some(EndReason::NeverJoined));
     }
     assert_eq!(run.brake(), brake);
+}
+
+#[test]
+fn a_job_pays_for_a_machine_that_the_cloud_lists_late() {
+    // One of two slots costs a hundredth of the hourly price in this time.
+    let took = HOUR / 50;
+    for (version, reported, cost) in [
+        (UNLISTED_COST, took, PRICE / 100),
+        // An agent that reports too much cannot charge more than the whole machine.
+        (UNLISTED_COST, HOUR, PRICE / 50),
+        (UNLISTED_COST - 1, took, 0),
+    ] {
+        let mut run = Run::new(|_| {});
+        run.apply(Command::FinalizeUpgrade { to: version }).unwrap();
+        assert!(run.buy(1));
+        let (id, since) = (run.deliver_unlisted(1).remove(0), run.at);
+        run.join(&id);
+        run.pass(took);
+        let job = run.done_in(&id, 1, reported);
+        let shops = run.state.environments.find("shops").unwrap();
+        assert_eq!(run.state.jobs.get_in(shops, job).unwrap().cost, cost);
+        assert_eq!(sums(&run.state.ledger(run.at)), (0, 0));
+
+        run.list_running(&id, since);
+        run.gone(&id, false);
+        let (ledger, bill) = (run.state.ledger(run.at), PRICE as i64 / 50);
+        assert_eq!(sums(&ledger), (bill, bill));
+        assert_eq!(ledger.shared, bill - cost as i64);
+    }
 }

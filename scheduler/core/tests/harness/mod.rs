@@ -142,6 +142,13 @@ impl Run {
 
     /// The cloud starts machines for the newest launch.
     pub fn deliver(&mut self, count: u32) -> Vec<InstanceId> {
+        let ids = self.deliver_unlisted(count);
+        ids.iter().for_each(|id| self.list_running(id, self.at));
+        ids
+    }
+
+    /// Like [`Self::deliver`], but the cloud's list does not show the machines yet.
+    pub fn deliver_unlisted(&mut self, count: u32) -> Vec<InstanceId> {
         let launch = self.state.launches.iter().next_back().unwrap().0;
         let started: Vec<Started> = (0..count)
             .map(|_| {
@@ -160,14 +167,15 @@ impl Run {
             started,
             lacked: Vec::new(),
         })));
-        for id in &ids {
-            let (machine, since) = (id.clone(), self.at);
-            self.apply(Command::MachinesObserved(vec![MachineObservation::Running {
-                machine,
-                since,
-            }]));
-        }
         ids
+    }
+
+    /// The cloud lists a machine as running since this time.
+    pub fn list_running(&mut self, id: &InstanceId, since: Time) {
+        self.apply(Command::MachinesObserved(vec![MachineObservation::Running {
+            machine: id.clone(),
+            since,
+        }]));
     }
 
     pub fn join(&mut self, id: &InstanceId) {

@@ -241,17 +241,20 @@ impl State {
         };
         let took = self.machine_time(ended, machine);
         let terms = self.terms();
+        let machine_terms = terms.of_machine(machine.is_private);
+        let cost_of = |us| machine_terms.running_cost(machine.price, us).total();
+        let unbooked = match (machine.running, machine.joined) {
+            // The cloud's list can be minutes late. The machine has run at least since its agent joined.
+            (None, Some((_, joined)))
+                if machine.is_live() && self.version() >= crate::version::UNLISTED_COST =>
+            {
+                cost_of(self.now().0.saturating_sub(joined.0))
+            }
+            _ => machine.charge(&terms, Time(0), self.now()).money,
+        };
         // The agent reports how long photos took, and may be wrong. So charge at most the part of the machine's cost
         // that is neither booked nor charged yet.
-        let left = machine
-            .charge(&terms, Time(0), self.now())
-            .money
-            .saturating_sub(machine.used);
-        let money = terms
-            .of_machine(machine.is_private)
-            .running_cost(machine.price, took)
-            .total()
-            .min(left);
+        let money = cost_of(took).min(unbooked.saturating_sub(machine.used));
         if money == 0 {
             return;
         }
