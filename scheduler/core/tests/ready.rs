@@ -1,7 +1,6 @@
 //! Tests of the times that the cluster records for each phase from a machine's launch until it works.
 
 use rebound_core::command::Command;
-use rebound_core::state::MachineObservation;
 use rebound_core::state::Outcome;
 use rebound_core::state::StartupTime;
 use rebound_core::state::{Settled, Started};
@@ -28,11 +27,7 @@ fn the_cloud_the_machine_and_its_agent_take_their_time_apart() {
         lacked: Vec::new(),
     })));
     run.pass(20 * SECOND);
-    let (machine, since) = (id.clone(), run.at);
-    run.apply(Command::MachinesObserved(vec![MachineObservation::Running {
-        machine,
-        since,
-    }]));
+    run.list_running(&id, run.at);
     run.pass(40 * SECOND);
     run.join_after(&id, 35 * SECOND);
     let record = run.state.pools.get(&pool()).expect("it gave a machine");

@@ -198,11 +198,7 @@ fn a_start_that_the_cloud_has_nothing_for_leaves_it_as_it_was_and_its_pool_alone
     assert_eq!(run.state.pools.get(&pool).unwrap().refusals, 1);
     // Somebody starts the machine by hand: it then runs, and costs its full price.
     run.pass(HOUR);
-    let (machine, since) = (id.clone(), run.at);
-    run.apply(Command::MachinesObserved(vec![MachineObservation::Running {
-        machine,
-        since,
-    }]));
+    run.list_running(&id, run.at);
     assert!(spare(&run, &id).is_none() && run.state.committed().instances == 1);
 }
 
@@ -243,12 +239,9 @@ fn a_restart_by_somebody_else_takes_its_own_time() {
     run.apply(Command::FinalizeUpgrade { to: STARTS });
     let id = run.machines(1).remove(0);
     let runs_and_joins = |run: &mut Run| {
-        let (machine, since) = (id.clone(), run.at);
+        let since = run.at;
         run.pass(10 * SECOND);
-        run.apply(Command::MachinesObserved(vec![MachineObservation::Running {
-            machine,
-            since,
-        }]));
+        run.list_running(&id, since);
         run.pass(5 * SECOND);
         run.join_again(&id);
     };
