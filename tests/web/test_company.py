@@ -110,6 +110,8 @@ def test_a_provider_gives_nobody_a_name_that_looks_like_an_id(company, phone):
     company.accounts["b"]["email"] = company.people()["pid_3a9c41d2e0 (2)"]["id"]
     company.tell()
     assert company.enter(phone, "b")["name"] == "b@example.com"
+    logs = [server.log for server in company.cluster.servers]
+    until("a server says why", lambda: any("the new name is reserved" in log.read_text() for log in logs))
 
 
 def test_a_leaver_loses_access_but_neither_her_visit_nor_her_photos(company, phone, step):
