@@ -17,26 +17,32 @@ pub const BYTES_MAX: usize = 2 << 20;
 const ROWS_MAX: usize = 1_000;
 /// The roles that a list may give. None of them reaches beyond its environment.
 const ROLES: [&str; 4] = ["rep", "reader", "submitter", "operator"];
+/// Unlike a comma, these are never part of a name.
+const SEPARATORS: [char; 3] = [';', '\t', '|'];
 
 /// The headers of each column as loose names, the best first.
 const LOGIN: &str = "username user login benutzername benutzer utilisateur usuario";
 const NAME: &str =
     "fullname displayname employeename name names nom nombre person people employee mitarbeiter reps";
+/// A directory's whole name. It stands in for a first and a last name that are lacking.
+const DISPLAY: &str = "displayname anzeigename";
 /// Beside a surname, `name` is the first name, and the other way round.
 const FIRST: &str = "firstname givenname forename vorname prenom nombre name";
 const LAST: &str = "lastname surname familyname nachname familienname apellidos apellido nom name";
 const EMAIL: &str = "email emailaddress mail emailadresse courriel correo primaryemail";
 /// Entra ID's name for signing in. It stands in for an address that is lacking.
-const PRINCIPAL: &str = "userprincipalname";
+const PRINCIPAL: &str = "userprincipalname benutzerprinzipalname";
+/// A column whose header begins like this has somebody else's address, which must not get her link.
+const OTHERS: &str = "manager linemanager supervisor reportsto vorgesetzte store shop outlet filial";
 /// A directory's columns that say whether an account is on, each with the values that mean no.
 const SWITCHES: [(&str, &str); 2] = [
     (
         "accountenabled enabled active status",
-        "false falsch faux falso no 0 suspended archived disabled inactive deprovisioned",
+        "false falsch faux falso no nein non 0 suspended archived disabled inactive deprovisioned",
     ),
     (
-        "suspended blockcredential blocksignin",
-        "true wahr vrai verdadero yes 1",
+        "suspended blockcredential blocksignin blocksigninyesno anmeldeinformationenblockieren isdeleted",
+        "true wahr vrai verdadero yes ja oui si 1",
     ),
 ];
 const ROLE: &str = "role rolle rol";
@@ -195,8 +201,8 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
         return typed.chain(cells).flatten().take(ROWS_MAX + 1).collect();
     };
     let parts = name_columns(&table.first);
-    let [email, role, principal, rep_email] =
-        [EMAIL, ROLE, PRINCIPAL, REP_EMAIL].map(|headers| column(&table.first, headers));
+    let [email, role, principal, rep_email, display, vague_name] =
+        [EMAIL, ROLE, PRINCIPAL, REP_EMAIL, DISPLAY, "name"].map(|headers| column(&table.first, headers));
     let (email, of_stores) = (rep_email.or(email), is_of_stores(&table.first));
     if of_stores && parts == [None; 2] {
         return vec![Err(table.first.error(
@@ -217,7 +223,7 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
                 "if it is a person, add that one alone",
             ));
         }
-        let cell = |at: Option<usize>| at.map_or("", |at| row.get(at));
+        let cell = |at: Option<usize>| at.map_or("", |at| row.get(at).trim_end_matches(';'));
         if switches
             .iter()
             .any(|(at, off)| off.split(' ').any(|value| value == loose_name(cell(*at))))
@@ -228,20 +234,29 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
                 "if she needs access, add her alone",
             ));
         }
-        // Address books have many names for this column.
-        let email = email.or_else(|| row.cells().position(|cell| cell.contains('@')));
+        let email = email.or_else(|| guess_email_column(&head, &row));
         let email = if cell(email).trim().is_empty() {
             principal
         } else {
             email
         };
-        let name = parts.map(cell).join(" ");
+        // Beside one part of a name, `name` can also be the whole.
+        let name = match parts.map(cell) {
+            [first, whole] if parts[1] == vague_name && whole.starts_with(&format!("{first} ")) => {
+                whole.to_owned()
+            }
+            [whole, last] if parts[0] == vague_name && whole.ends_with(&format!(" {last}")) => {
+                whole.to_owned()
+            }
+            both => both.join(" "),
+        };
         let name = if name.trim().is_empty() {
-            cell(column(&head, "displayname"))
+            cell(display)
         } else {
             &name
         };
-        Ok(invitee(row.line, name, cell(role), cell(email)))
+        let email = guest_address(cell(email)).unwrap_or_else(|| cell(email).to_owned());
+        Ok(invitee(row.line, name, cell(role), &email))
     };
     // A rep has many stores, and a store may have no rep.
     let mut reps = BTreeSet::from([String::new()]);
@@ -256,6 +271,24 @@ fn rows(sheet: &Sheet) -> Vec<Result<Invitee, FileError>> {
         .take(ROWS_MAX + 1)
         .map(|row| row.and_then(person))
         .collect()
+}
+
+/// Finds her address by its looks, because address books have many names for its column.
+fn guess_email_column(head: &Row<'_>, row: &Row<'_>) -> Option<usize> {
+    head.cells().zip(row.cells()).position(|(header, cell)| {
+        // Microsoft's lists of aliases are no addresses: they are JSON, or begin with `SMTP:`.
+        cell.contains('@')
+            && !cell.contains(':')
+            && !OTHERS
+                .split(' ')
+                .any(|other| loose_name(header).starts_with(other))
+    })
+}
+
+/// Entra ID calls the guest `a@b.com` `a_b.com#EXT#@TENANT`, where no mail arrives. `None` for anybody else.
+fn guest_address(principal: &str) -> Option<String> {
+    let (mailbox, domain) = principal.split_once("#EXT#@")?.0.rsplit_once('_')?;
+    Some(format!("{mailbox}@{domain}"))
 }
 
 /// In such a list, `name` is the store's. A list of people may name each one's store too, but behind her.
@@ -326,9 +359,12 @@ fn is_header(row: &Row<'_>) -> bool {
     // Except at the very start, `rep` and `user` are rather meant as roles.
     let is_role =
         |at: usize| (row.line, at) != (1, 0) && ["rep", "user"].contains(&loose_name(row.get(at)).as_str());
-    let names = |headers| column(row, headers).is_some_and(|at| !is_role(at) || has(ROLE));
-    is_split(row)
-        && row.cells().all(|cell| !cell.contains('@'))
+    let names =
+        |headers| column(row, headers).is_some_and(|at| !is_role(at) || has(ROLE) || is_of_stores(row));
+    // A spreadsheet that expects semicolons may add some to each line of a list with commas.
+    let padding: &[char] = if row.cells().count() > 1 { &[';'] } else { &[] };
+    row.cells()
+        .all(|cell| !cell.trim_end_matches(padding).contains(SEPARATORS) && !cell.contains('@'))
         && (names(LOGIN)
             || names(NAME)
             || names(REP)
@@ -342,14 +378,14 @@ fn is_header(row: &Row<'_>) -> bool {
 
 /// False if the row was read with the wrong separator.
 fn is_split(row: &Row<'_>) -> bool {
-    row.cells().all(|cell| !cell.contains([';', '\t', '|']))
+    row.cells().all(|cell| !cell.contains(SEPARATORS))
 }
 
 /// The cells of a typed line. Each line may have a separator of its own.
 fn split(line: &str) -> Vec<String> {
     match Table::find("", line, is_split) {
         Some(table) => table.first.cells().map(str::to_owned).collect(),
-        None => line.split([';', '\t', '|']).map(str::to_owned).collect(),
+        None => line.split(SEPARATORS).map(str::to_owned).collect(),
     }
 }
 
@@ -427,6 +463,9 @@ mod tests {
             "Name,Surname,Work email,Role\nSüd,1,s@example.com,\nNord,2,,reader\n",
             "Nom;Prénom;Courriel;Rôle\n1;Süd;s@example.com;\n2;Nord;;reader\n",
             "store,name,rep,mail,role\n7,Quay,Süd 1,s@example.com,\n8,Ring,Nord 2,,reader\n",
+            "Name,Given Name,Mail,Role\nSüd 1,Süd,s@example.com,\n2,Nord,,reader\n",
+            "Name,Surname,Mail,Role\nSüd 1,1,s@example.com,\nNord,2,,reader\n",
+            "name,role,mail;;\nSüd 1,,s@example.com;;\nNord 2,reader,;;\n",
             "Süd 1 (s@example.com)\nNord 2,reader",
             "s@example.com Süd 1\nNord 2,reader",
             "Rep,Role,Email\nSüd 1,rep,s@example.com\nNord 2,reader\n",
@@ -441,12 +480,31 @@ mod tests {
         for text in [
             "userPrincipalName,displayName,surname,mail,givenName,userType,accountEnabled\ns@example.com,Süd 1,,,,Member,True\nn@example.com,Nord 2,2,n@example.com,Nord,Member,False",
             "First Name [Required],Last Name [Required],Email Address [Required],Status [READ ONLY],New Status [UPLOAD ONLY]\nSüd,1,s@example.com,Active,\nNord,2,n@example.com,Suspended,",
+            "Name [displayName] Required,Mail,Block sign in (Yes/No) [accountEnabled] Required\nSüd 1,s@example.com,No\nNord 2,n@example.com,Yes",
+            "Anzeigename;Anmeldeinformationen blockieren;Benutzerprinzipalname\nSüd 1;Falsch;s@example.com\nNord 2;Wahr;n@example.com",
+            "User Principal Name,Display Name,Is Deleted\ns@example.com,Süd 1,False\nn@example.com,Nord 2,True",
         ] {
             assert_eq!(
                 list(text.as_bytes()),
                 ["Süd 1/rep/s@example.com/true", "3: this account is disabled"]
             );
         }
+    }
+
+    #[test]
+    fn a_link_is_mailed_to_her_own_address() {
+        for text in [
+            "Display name,Proxy addresses,User principal name\na,SMTP:a_1@example.com+smtp:b@example.com,a_1@example.com",
+            "displayName,mail,userPrincipalName\na,,a_1_example.com#EXT#@tenant.example",
+            "Name,Manager Email,Work email\na,b@example.com,a_1@example.com",
+            "Store No,Store email,Rep,Work email\n1,b@example.com,a,a_1@example.com",
+        ] {
+            assert_eq!(list(text.as_bytes()), ["a/rep/a_1@example.com/true"], "{text:?}");
+        }
+        assert_eq!(
+            list(b"Name,Work email,Manager\na,,b@example.com"),
+            ["a/rep//true"]
+        );
     }
 
     #[test]
@@ -457,6 +515,7 @@ mod tests {
                 ["a/rep//true", "b/rep//true"]
             );
         }
+        assert_eq!(list(b"Store,Rep\nQuay,a"), ["a/rep//true"]);
         assert_eq!(
             list(b"Store No,Name\n1,Quay"),
             ["1: is a list of stores without their reps"]
