@@ -1,5 +1,7 @@
 //! The table with which a module declares its calls, and the form in which a door makes them: [`Call`].
 
+use std::sync::Arc;
+
 use futures_util::future::BoxFuture;
 
 use crate::authz::Rule;
@@ -26,11 +28,17 @@ pub struct Call {
     pub run: Box<Handler>,
 }
 
+/// A table of calls to a service of the type `S`.
+pub struct Group<S> {
+    pub rows: &'static [Row],
+    pub calls: fn(&Arc<S>) -> Vec<Call>,
+}
+
 /// Declares a group of a service's calls. Each row has a call's name, its [`Rule`], and the module's private
 /// `async fn(&Service, &CallContext, Request) -> Result<Reply, ApiError>` that does the work.
 ///
 /// The group becomes a public type with a method for each call, which applies the rule first:
-/// `Jobs(&service).open(&call, request)`. The group's `calls` gives the same methods to doors.
+/// `Jobs(&service).open(&call, request)`. Its `GROUP` gives the same methods to doors.
 #[macro_export]
 macro_rules! calls {
     ($(#[$doc:meta])* $group:ident($service:ty); $($name:literal, $rule:expr => $function:ident($request:ty) -> $reply:ty;)*) => {
@@ -39,13 +47,18 @@ macro_rules! calls {
         pub struct $group<'a>(pub &'a $service);
 
         impl $group<'_> {
-            pub(crate) const ROWS: &'static [$crate::Row] = &[$($crate::Row {
+            pub(crate) const GROUP: $crate::Group<$service> = $crate::Group {
+                rows: Self::ROWS,
+                calls: Self::calls,
+            };
+
+            const ROWS: &'static [$crate::Row] = &[$($crate::Row {
                 name: $name,
                 rule: $rule,
                 types: [stringify!($request), stringify!($reply)],
             }),*];
 
-            pub(crate) fn calls(service: &std::sync::Arc<$service>) -> Vec<$crate::Call> {
+            fn calls(service: &std::sync::Arc<$service>) -> Vec<$crate::Call> {
                 let mut rows = Self::ROWS.iter();
                 vec![$({
                     let service = service.clone();

@@ -40,7 +40,7 @@ mod service;
 mod tenant;
 mod upkeep;
 
-pub use call::{Call, Row};
+pub use call::{Call, Group, Row};
 pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, PROBE_ENVIRONMENT, Principal, Scope};
 pub use error::{ApiError, ErrorCode};
 pub use routes::{Calls, SERVED_BY_DOORS, rows};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::application::{Application, ClientService};
 use crate::authz::{Rule, SIGNED_IN};
-use crate::call::{Call, Row};
+use crate::call::{Call, Group, Row};
 use crate::context::CallContext;
 use crate::error::{ApiError, ErrorCode};
 use crate::files::{self, FileService};
@@ -40,20 +40,22 @@ const STANDARD: [(&str, Rule); 4] = [
     ),
 ];
 
+const GROUPS: &[Group<Service>] = &[
+    jobs::Jobs::GROUP,
+    fleet::Fleet::GROUP,
+    operator::Operator::GROUP,
+    access::Access::GROUP,
+    peers::Peers::GROUP,
+    recognisers::Recognisers::GROUP,
+    recognisers::WorkerVersions::GROUP,
+];
+
+const FILE_GROUPS: &[Group<FileService>] = &[files::Files::GROUP, files::WorkerFiles::GROUP];
+
 /// The rows of all of the scheduler's tables of calls.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
-    let groups = [
-        jobs::Jobs::ROWS,
-        fleet::Fleet::ROWS,
-        operator::Operator::ROWS,
-        access::Access::ROWS,
-        peers::Peers::ROWS,
-        recognisers::Recognisers::ROWS,
-        recognisers::WorkerVersions::ROWS,
-        files::Files::ROWS,
-        files::WorkerFiles::ROWS,
-    ];
-    groups.into_iter().flatten()
+    let of_files = FILE_GROUPS.iter().flat_map(|group| group.rows);
+    GROUPS.iter().flat_map(|group| group.rows).chain(of_files)
 }
 
 /// The calls of one server's scheduler and application.
@@ -69,20 +71,10 @@ impl Calls {
     /// If the application has a call of the same name as the scheduler.
     pub fn new(service: &Arc<Service>, files: &Arc<FileService>, application: Arc<dyn Application>) -> Calls {
         let services = application.services();
-        let groups = [
-            jobs::Jobs::calls(service),
-            fleet::Fleet::calls(service),
-            operator::Operator::calls(service),
-            access::Access::calls(service),
-            peers::Peers::calls(service),
-            recognisers::Recognisers::calls(service),
-            recognisers::WorkerVersions::calls(service),
-            files::Files::calls(files),
-            files::WorkerFiles::calls(files),
-            application.calls(),
-        ];
+        let own = GROUPS.iter().flat_map(|group| (group.calls)(service));
+        let of_files = FILE_GROUPS.iter().flat_map(|group| (group.calls)(files));
         let mut by_name = BTreeMap::new();
-        for call in groups.into_iter().flatten() {
+        for call in own.chain(of_files).chain(application.calls()) {
             let name = call.row.name;
             assert!(by_name.insert(name, call).is_none(), "two calls are named {name}");
         }

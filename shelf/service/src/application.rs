@@ -8,7 +8,7 @@ use rebound_proto::limits::UPLOAD_BYTES_MAX;
 use rebound_proto::v1;
 use rebound_service::application::{Application, ClientService, FileKind};
 use rebound_service::backend::{Digest, NodeError, ReportWork};
-use rebound_service::{ApiError, Call, CallContext, Row};
+use rebound_service::{ApiError, Call, CallContext, Group, Row};
 use tokio::sync::mpsc;
 
 use crate::gallery_calls::GalleryCalls;
@@ -36,17 +36,17 @@ const SERVICES: &[ClientService] = &[
     },
 ];
 
+const GROUPS: &[Group<ShelfService>] = &[Shelf::GROUP, Insight::GROUP, Uploads::GROUP, GalleryCalls::GROUP];
+
 /// The rows of all of the shelf's tables of calls.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
-    let groups = [Shelf::ROWS, Insight::ROWS, Uploads::ROWS, GalleryCalls::ROWS];
-    groups.into_iter().flatten()
+    GROUPS.iter().flat_map(|group| group.rows)
 }
 
 #[async_trait]
 impl Application for ShelfService {
     fn calls(self: Arc<Self>) -> Vec<Call> {
-        let groups = [Shelf::calls, Insight::calls, Uploads::calls, GalleryCalls::calls];
-        groups.into_iter().flat_map(|calls| calls(&self)).collect()
+        GROUPS.iter().flat_map(|group| (group.calls)(&self)).collect()
     }
 
     fn services(&self) -> &'static [ClientService] {
