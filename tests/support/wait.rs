@@ -1,15 +1,16 @@
 //! Waits for something outside this process, always with a deadline.
 //!
 //! Within a process, a test can wait on a channel or a condition variable. For a child process it can only check again
-//! and again whether a port answers, a file exists or a process has ended. These functions check, park for at most
-//! [`POLL`], and check again. So a test takes only as long as the condition needs, and the deadline matters only if the
-//! test fails.
+//! and again whether a port answers, a file exists or a process has ended. These functions check, pause, and check
+//! again. So a test takes little longer than the condition needs, and the deadline matters only if the test fails.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The longest pause between two checks of a condition.
-pub const POLL: Duration = Duration::from_millis(5);
+/// The pause between two checks is a tenth of the wait so far, within these bounds. Many checks start `rebound`, and
+/// with short pauses a waiting test would keep a core busy.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// A point in time by which something must have happened.
 #[derive(Clone, Copy, Debug)]
@@ -69,13 +70,15 @@ pub fn wait_for<T>(poll: impl FnMut() -> Option<T>, deadline: Deadline, what: &s
 /// Like [`wait_for`], but returns `None` when the deadline has passed. Checks once more after the deadline, so that a
 /// test does not fail just because the whole machine was paused between two checks.
 pub fn poll_until<T>(mut look: impl FnMut() -> Option<T>, deadline: Deadline) -> Option<T> {
+    let begun = Instant::now();
     loop {
         let last = deadline.passed();
         let found = look();
         if found.is_some() || last {
             return found;
         }
-        thread::park_timeout(POLL.min(deadline.left()));
+        let pause = (begun.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX);
+        thread::park_timeout(pause.min(deadline.left()));
     }
 }
 

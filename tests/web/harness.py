@@ -47,11 +47,12 @@ T = TypeVar("T")
 
 
 def until(what: str, check: Callable[[], T | None], seconds: float = 30, pause: float = 0.05) -> T:
-    """Polls `check` until it gives something true, and returns that."""
-    deadline = time.monotonic() + seconds
+    """Polls `check` until it gives something true, and returns that. A long wait polls less often."""
+    begun = time.monotonic()
     while not (found := check()):
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        time.sleep(pause)
+        waited = time.monotonic() - begun
+        assert waited < seconds, f"not within {seconds} s: {what}"
+        time.sleep(max(pause, min(waited / 10, 0.5)))
     return found
 
 
