@@ -46,9 +46,10 @@ TRAIN_PYTHON ?=
 
 # Cargo's flags for the programs as they ship, and for the quick build of the demo and the tests.
 SHIP := --release --locked
-CARGO_FLAGS := $(SHIP) --config .config/quick.toml --features workspace-hack/paused-clock
+CARGO_FLAGS := $(shell cat .config/quick.flags)
 # The package P alone. The client turns on the feature grpc of rebound-proto, or cargo would build proto and core anew.
-PACKAGE = -p $(P) -p rebound-client -E 'package(=$(P))'
+# For a few tests it is not optimised, so that an edit compiles sooner.
+PACKAGE = -p $(P) -p rebound-client -E 'package(=$(P))' $(if $(ONLY),--config profile.release.package.$(P).opt-level=0)
 # The packages with the programs that the demo runs.
 DEMO := -p rebound -p rebound-agent
 

@@ -47,8 +47,8 @@ hunt() {
   local tests="$1" seconds="$2"
   shift 2
   mkdir -p "$out/$tests"
-  nice -n 19 cargo mutants "$@" --test-package "rebound-$tests" --jobs 1 --cargo-arg=--release --cargo-arg=--locked \
-    --cargo-arg=--config=.config/quick.toml --cargo-arg=--features=workspace-hack/paused-clock --cargo-test-arg=--tests \
+  nice -n 19 cargo mutants "$@" --test-package "rebound-$tests" --jobs 1 \
+    $(printf -- '--cargo-arg=%s ' $(<.config/quick.flags)) --cargo-test-arg=--tests \
     --timeout "$seconds" --output "$out/$tests" --colors never || [ $? -le 3 ]
 }
 # The core's own tests are quick and notice most changes. The simulator then tries only those that they missed. To

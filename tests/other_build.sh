@@ -8,11 +8,11 @@ other="$(mktemp -d)"
 
 # Restoring the usual build is quick: cargo keeps its compiled files, each under its own hash.
 packages=(-p rebound -p rebound-agent -p rebound-sim-program -p rebound-trials)
-usual_build() { cargo build --release --locked --config .config/quick.toml --features workspace-hack/paused-clock "${packages[@]}" --bins --quiet; }
+usual_build() { cargo build $(<.config/quick.flags) "${packages[@]}" --bins --quiet; }
 trap 'usual_build; rm -rf "$other"' EXIT
 
 other_build() {
-  cargo build --release --locked --config .config/quick.toml --features workspace-hack/paused-clock "${packages[@]}" --bins --features "rebound/$1,rebound-sim-program/$1,rebound-trials/$1"
+  cargo build $(<.config/quick.flags) "${packages[@]}" --bins --features "rebound/$1,rebound-sim-program/$1,rebound-trials/$1"
   cp "$release"/rebound{,-agent,-sim,-trials} "$other/"
   usual_build
 }

@@ -7,7 +7,7 @@ bugs="$(dirname "${BASH_SOURCE[0]}")/bugs/gate.md"
 failed=0
 
 tests="$(cd "$1" && CARGO_BUILD_BUILD_DIR="$2" CARGO_TARGET_DIR="$2/planted" \
-  cargo test --release --locked --config .config/quick.toml --features workspace-hack/paused-clock -p rebound-service --lib --no-run --message-format json |
+  cargo test $(<.config/quick.flags) -p rebound-service --lib --no-run --message-format json |
   sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -1)"
 "$tests" -q routes context users >/dev/null || { echo "  the tests fail even without a bug"; exit 1; }
 for bug in $(sed -n 's/^## //p' "$bugs"); do

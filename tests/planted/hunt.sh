@@ -14,7 +14,7 @@ failed=0
 python3 tests/planted/plant.py "$planted/source"
 # Reuse the dependencies that the usual build has compiled, but put the programs into a folder of their own.
 (cd "$planted/source" && CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$planted" \
-  cargo build --release --locked --config .config/quick.toml --features workspace-hack/paused-clock -p rebound -p rebound-agent -p rebound-sim-program -p rebound-trials --bins)
+  cargo build $(<.config/quick.flags) -p rebound -p rebound-agent -p rebound-sim-program -p rebound-trials --bins)
 rebound="$planted/release/rebound"
 
 echo "simulator: the seeds it takes to find each planted bug"

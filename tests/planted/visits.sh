@@ -8,7 +8,7 @@ bugs="${bugs:-$(sed -n 's/^## //p' "$(dirname "${BASH_SOURCE[0]}")/bugs/shelf.md
 failed=0
 
 tests="$(cd "$1" && CARGO_BUILD_BUILD_DIR="$2" CARGO_TARGET_DIR="$2/planted" \
-  cargo test --release --locked --config .config/quick.toml --features workspace-hack/paused-clock -p rebound-visits --lib --no-run --message-format json-render-diagnostics |
+  cargo test $(<.config/quick.flags) -p rebound-visits --lib --no-run --message-format json-render-diagnostics |
   sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -1)"
 # passes BUG SEED
 passes() { REBOUND_PLANT="$1" FIRST="$2" SEEDS=1 "$tests" visits_come_through 2>&1; }
