@@ -52,7 +52,7 @@ def until(what: str, check: Callable[[], T | None], seconds: float = 30, pause: 
     while not (found := check()):
         waited = time.monotonic() - begun
         assert waited < seconds, f"not within {seconds} s: {what}"
-        time.sleep(max(pause, min(waited / 10, 0.5)))
+        time.sleep(max(pause, min(waited / 10, 0.5, seconds - waited)))
     return found
 
 
