@@ -111,7 +111,7 @@ quick: setup ## All programs as the tests use them: compiled sooner, and slower
 
 .PHONY: demo
 demo: setup ## A cluster buys spot machines in a played cloud, reads shelf photos, and rebounds to on-demand; the README has the times
-	@echo "demo: compiles rebound and rebound-agent, in about 20 minutes on two slow cores the first time. Then it runs them."
+	@echo "demo: compiles rebound and rebound-agent, in about 15 minutes on two slow cores the first time. Then it runs them."
 	@$(ENV) cargo build $(CARGO_FLAGS) $(DEMO) --bins
 	@$(ENV) $(REBOUND) $(if $(DEMO_FLAGS),dev $(DEMO_FLAGS),demo)
 
