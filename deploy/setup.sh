@@ -105,7 +105,7 @@ setup_campaigns() {
 }
 
 # Installs programs that only some tests need: Chromium for reports, age and zstd for backups, openssl for
-# certificates, bubblewrap and skopeo for pushed versions, and the tools of the campaigns. Does nothing without root or
+# certificates, bubblewrap, skopeo and systemd for pushed versions, and the tools of the campaigns. Does nothing without root or
 # apt-get. Without the programs, these tests are skipped.
 setup_programs() {
   if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then return 0; fi
@@ -119,6 +119,7 @@ setup_programs() {
   command -v openssl >/dev/null || missing+=(openssl)
   command -v bwrap >/dev/null || missing+=(bubblewrap)
   command -v skopeo >/dev/null || missing+=(skopeo)
+  command -v systemd-analyze >/dev/null || missing+=(systemd)
   install_packages "${missing[@]}"
 }
 

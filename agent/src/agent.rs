@@ -96,7 +96,7 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
     })?;
     let buckets = buckets(&config);
     let fetcher = open_fetcher(&config, buckets.clone(), &alarms)?;
-    let (runner, platform) = tokio::join!(start_recognisers(&config, mark, &alarms), platform());
+    let (runner, platform) = tokio::join!(start_recognisers(&config, mark, &alarms), platform(&config));
     let runner = runner?;
     let recognisers = runner.recognisers();
     let names: Vec<&str> = recognisers.iter().map(|one| one.name.as_str()).collect();

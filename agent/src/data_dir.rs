@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
+use rebound_agent_protocol::version::remove_all;
 use tokio::sync::RwLock;
 use tracing::warn;
 
@@ -56,7 +57,7 @@ impl Drop for OwnFolder {
     fn drop(&mut self) {
         let (path, deleting) = (std::mem::take(&mut self.0), DELETING.try_read());
         std::thread::spawn(move || {
-            if let Err(error) = fs::remove_dir_all(&path) {
+            if let Err(error) = remove_all(&path) {
                 warn!(folder = %path.display(), %error, "a folder cannot be deleted");
             }
             drop(deleting);
@@ -115,7 +116,7 @@ pub fn keep_aside(path: &Path, why: &dyn fmt::Display) {
 /// Creates a folder that only the agent may read, or deletes what an earlier agent has left in it.
 pub fn empty(folder: &Path) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt;
-    match fs::remove_dir_all(folder) {
+    match remove_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => keep_aside(folder, &error),
         _ => {}
     }

@@ -29,8 +29,8 @@ use folders::Folders;
 use retry::Sources;
 use web::{Download, Downloader, Space, SpaceRequest, WebError};
 
-/// Time limit for one try to fetch a photo, in case a disk, a network or a server hangs. It starts after any wait for
-/// disk space.
+/// One try to fetch a photo ends when it has made no progress for this long, in case a disk, a network or a server
+/// hangs. The wait for disk space does not count.
 pub const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A photo that can be opened. A downloaded file is deleted when this is dropped.

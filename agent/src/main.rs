@@ -52,6 +52,9 @@ enum Command {
         /// Where a program gets its temporary folder
         #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
         scratch: PathBuf,
+        /// A first load: the program gets this machine's network, and the files that it adds go into this folder
+        #[arg(long, value_name = "DIR")]
+        downloads: Option<PathBuf>,
     },
     /// Check that this machine can run pushed programs in a sandbox
     CheckSandbox,
@@ -75,11 +78,13 @@ fn main() -> ExitCode {
             threads,
             gpu: gpus,
             scratch,
+            downloads,
         }) => child_main(&ChildArgs {
             recogniser,
             threads,
             gpus,
             scratch,
+            downloads,
         }),
         Some(Command::CheckSandbox) => match sandbox::try_out() {
             Ok(()) => ExitCode::SUCCESS,

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::stream::{once, unfold};
 use futures_util::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
 use rebound_agent_protocol::manifest::Manifest;
+use rebound_progress::Progress;
 use rebound_proto::v1;
 use rebound_proto::v1::galleries_client::GalleriesClient;
 use rebound_proto::v1::gallery_reply::Next;
@@ -17,7 +18,7 @@ use rebound_proto::v1::gallery_request::News;
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 use tracing::debug;
@@ -30,10 +31,8 @@ const TRIES_IF_UNAVAILABLE: u32 = 44;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// Time limit of one question to the leader.
 const ASK_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time limit of one try to send or get a file.
-const FILE_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time limit of one try to get an uploaded photo.
-pub(crate) const PHOTO_TIMEOUT: Duration = Duration::from_secs(60);
+/// One try to send or get a file ends when it has not moved for this long.
+pub(crate) const FILE_SILENCE: Duration = Duration::from_secs(60);
 /// Length of the parts in which a file is sent, in bytes.
 const PART_BYTES: u64 = 256 * 1024;
 /// Largest reply, in bytes: room for the list of a full gallery's pictures.
@@ -77,7 +76,7 @@ impl Remote {
             ..self.request.clone()
         };
         let ask = |mut client: GalleriesClient<Channel>| async move { client.ask(request.clone()).await };
-        let next = self.call(ASK_TIMEOUT, ask).await?.into_inner().next;
+        let next = self.call(ask).await?.into_inner().next;
         next.ok_or_else(|| Status::internal("the leader's reply is of an unknown kind"))
     }
 
@@ -91,35 +90,42 @@ impl Remote {
     /// Downloads a file and verifies it. Returns its length. The error's code is `NotFound` if the file store lacks the
     /// file, and `OutOfRange` if it has more than `max_bytes`.
     pub async fn get(&self, digest: &str, to: &Path, max_bytes: u64) -> Result<u64, Status> {
+        let progress = &Progress::default();
         let get = |mut client: GalleriesClient<Channel>| async move {
             let request = v1::GetFileRequest {
                 digest: digest.to_owned(),
                 claim: self.request.claim.clone(),
             };
-            let (bytes, found) =
-                save(contents(client.get(request).await?.into_inner()), to, max_bytes).await?;
+            let (bytes, found) = save(
+                contents(client.get(request).await?.into_inner()),
+                to,
+                max_bytes,
+                progress,
+            )
+            .await?;
             if found != digest {
                 return Err(Status::data_loss(format!("file {digest} arrived damaged")));
             }
             Ok(bytes)
         };
-        self.call(FILE_TIMEOUT, get).await
+        self.repeat(FILE_SILENCE, progress, get).await
     }
 
     /// Like [`Self::get`], for an uploaded photo. The server verifies it.
     pub async fn photo(&self, uri: &str, to: &Path, max_bytes: u64) -> Result<u64, Status> {
+        let progress = &Progress::default();
         let get = |mut client: GalleriesClient<Channel>| async move {
             let parts = client.photo(self.photo_at(uri)).await?.into_inner();
-            Ok(save(contents(parts), to, max_bytes).await?.0)
+            Ok(save(contents(parts), to, max_bytes, progress).await?.0)
         };
-        self.call(PHOTO_TIMEOUT, get).await
+        self.repeat(FILE_SILENCE, progress, get).await
     }
 
     /// Where that photo is in S3.
     pub async fn photo_url(&self, uri: &str) -> Result<v1::PhotoUrlReply, Status> {
         let ask =
             |mut client: GalleriesClient<Channel>| async move { client.photo_url(self.photo_at(uri)).await };
-        Ok(self.call(ASK_TIMEOUT, ask).await?.into_inner())
+        Ok(self.call(ask).await?.into_inner())
     }
 
     fn photo_at(&self, uri: &str) -> v1::WorkerPhotoRequest {
@@ -137,6 +143,7 @@ impl Remote {
         digest: &str,
         max_bytes: usize,
     ) -> Result<Vec<u8>, Status> {
+        let progress = &Progress::default();
         let get = |mut client: GalleriesClient<Channel>| async move {
             let mut parts = client
                 .version_file(self.file_of(version, digest))
@@ -144,6 +151,7 @@ impl Remote {
                 .into_inner();
             let mut content = Vec::new();
             while let Some(part) = parts.message().await? {
+                progress.moved(part.content.len());
                 content.extend_from_slice(&part.content);
                 if content.len() > max_bytes {
                     return Err(Status::out_of_range(format!(
@@ -153,7 +161,7 @@ impl Remote {
             }
             Ok(content)
         };
-        self.call(FILE_TIMEOUT, get).await
+        self.repeat(FILE_SILENCE, progress, get).await
     }
 
     /// Where that file is in S3.
@@ -165,7 +173,7 @@ impl Remote {
         let ask = |mut client: GalleriesClient<Channel>| async move {
             client.version_file_url(self.file_of(version, digest)).await
         };
-        Ok(self.call(ASK_TIMEOUT, ask).await?.into_inner())
+        Ok(self.call(ask).await?.into_inner())
     }
 
     /// The secrets of a pushed version.
@@ -176,13 +184,7 @@ impl Remote {
                 .version_secrets(v1::VersionSecretsRequest { claim, version })
                 .await
         };
-        Ok(self
-            .call(ASK_TIMEOUT, ask)
-            .await?
-            .into_inner()
-            .secrets
-            .into_iter()
-            .collect())
+        Ok(self.call(ask).await?.into_inner().secrets.into_iter().collect())
     }
 
     fn file_of(&self, version: &str, digest: &str) -> v1::VersionFileRequest {
@@ -195,6 +197,7 @@ impl Remote {
 
     /// Uploads the file with this digest.
     pub async fn put(&self, digest: &str, from: &Path) -> Result<(), Status> {
+        let progress = &Progress::default();
         let put = |mut client: GalleriesClient<Channel>| async move {
             let head = v1::PutFileRequest {
                 digest: digest.to_owned(),
@@ -202,18 +205,30 @@ impl Remote {
                 ..Default::default()
             };
             let parts = unfold(tokio::fs::File::open(from).await.map_err(disk)?, next_part);
+            let taken = progress.clone();
+            let parts = parts.inspect(move |part| taken.moved(part.content.len()));
             client
                 .put(once(std::future::ready(head)).chain(parts).boxed())
                 .boxed()
                 .await
         };
-        self.call(FILE_TIMEOUT, put).await.map(drop)
+        self.repeat(FILE_SILENCE, progress, put).await.map(drop)
     }
 
-    /// Makes a call when a leader speaks, and repeats it while another try may succeed.
-    async fn call<A, Sent>(
+    /// Makes a call that moves no file.
+    async fn call<A, Sent>(&self, send: impl Fn(GalleriesClient<Channel>) -> Sent) -> Result<A, Status>
+    where
+        Sent: Future<Output = Result<A, Status>>,
+    {
+        self.repeat(ASK_TIMEOUT, &Progress::default(), send).await
+    }
+
+    /// Makes a call when a leader speaks, and repeats it while another try may succeed. A try ends when it has made no
+    /// progress for the time `limit`.
+    async fn repeat<A, Sent>(
         &self,
         limit: Duration,
+        progress: &Progress,
         send: impl Fn(GalleriesClient<Channel>) -> Sent,
     ) -> Result<A, Status>
     where
@@ -229,7 +244,7 @@ impl Remote {
             let channel = channel.ok_or_else(|| Status::cancelled("the agent ends"))?;
             let sent = send(GalleriesClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX));
             let answer = tokio::select! {
-                answer = timeout(limit, sent) => answer,
+                answer = progress.watch(limit, sent) => answer,
                 // The agent has given this server up. That is not the call's failure.
                 Ok(()) = channels.changed() => continue,
             };
@@ -267,11 +282,13 @@ pub(crate) async fn save(
     parts: impl Stream<Item = Result<Bytes, Status>>,
     to: &Path,
     max_bytes: u64,
+    progress: &Progress,
 ) -> Result<(u64, String), Status> {
     let mut parts = std::pin::pin!(parts);
     let mut file = tokio::fs::File::create(to).await.map_err(disk)?;
     let (mut hash, mut bytes) = (Sha256::new(), 0);
     while let Some(content) = parts.try_next().await? {
+        progress.moved(content.len());
         bytes += content.len() as u64;
         if bytes > max_bytes {
             return Err(Status::out_of_range(format!(

@@ -13,8 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use rebound_agent_protocol::layer::{self, MAX_VERSION_BYTES};
-use rebound_agent_protocol::manifest::{Layer, MANIFEST_FILE, Manifest, Target};
+use rebound_agent_protocol::layer::{MAX_VERSION_BYTES, room_for};
+use rebound_agent_protocol::manifest::{Layer, Manifest};
+use rebound_agent_protocol::version::Folders;
 use rebound_proto::v1;
 use tokio::sync::watch;
 use tonic::Status;
@@ -23,25 +24,14 @@ use tracing::{info, warn};
 use crate::data_dir::{self, OwnFolder};
 use crate::fetch::signed::SignedUrls;
 use crate::machine::Failure;
-use crate::recognise::sandbox::ROOT;
 use crate::remote::{Remote, disk};
 use crate::runner::{Runner, Version};
 use download::Download;
 
 /// How many versions stay on the disk although nothing uses them. Those that were used last stay.
 const VERSIONS_KEPT: usize = 4;
-/// A version is fetched only if the disk then still has this many bytes, for photos and results.
-const DISK_RESERVE_BYTES: u64 = 1 << 30;
 /// How many layers are fetched at once.
 const LAYERS_AT_ONCE: usize = 3;
-/// The name of the recogniser's folder in a version's folder.
-const RECOGNISER: &str = "recogniser";
-
-/// Files that programs expect, and that an image leaves to its runtime.
-const ETC: [(&str, &str); 2] = [
-    ("hosts", "127.0.0.1 localhost\n"),
-    ("passwd", "nobody:x:65534:65534::/tmp:/bin/sh\n"),
-];
 
 /// Gets a version, or why there is none, as soon as that is known.
 type Fetch = watch::Receiver<Option<Result<Arc<Version>, Failure>>>;
@@ -152,7 +142,7 @@ impl Shared {
         let download = Download::new(remote, digest, &self.s3);
         let own = Arc::new(OwnFolder::new_in(&self.folder).map_err(disk)?);
         let (text, secrets) = tokio::try_join!(download.file(digest), remote.version_secrets(digest))?;
-        let manifest = Manifest::parse(&own.path().join(RECOGNISER), &text);
+        let manifest = Manifest::parse(&Folders(own.path()).recogniser(), &text);
         let unfit = |why: String| Status::failed_precondition(why);
         let manifest = manifest
             .map_err(|error| unfit(format!("this worker cannot read its manifest: {}", error.problem)))?;
@@ -163,7 +153,10 @@ impl Shared {
         let mut folders = self.unpack(&download, &package.layers).await?;
         let (into, layers) = (own.clone(), folders.clone());
         let targets = Vec::from_iter(package.layers.iter().map(|layer| layer.target));
-        let merged = tokio::task::spawn_blocking(move || merge(into.path(), &layers, &targets, &text));
+        let merged = tokio::task::spawn_blocking(move || {
+            let layers = Vec::from_iter(targets.into_iter().zip(layers.iter().map(|layer| layer.path())));
+            Folders(into.path()).fill(&layers, &text)
+        });
         merged.await.map_err(io::Error::other).flatten().map_err(disk)?;
         folders.push(own);
         Ok(Arc::new(Version {
@@ -206,7 +199,7 @@ impl Shared {
                 "it has more than {MAX_VERSION_BYTES} bytes"
             )));
         }
-        let needed = bytes + DISK_RESERVE_BYTES.min(bytes);
+        let needed = room_for(bytes);
         if free_bytes(&self.folder).map_err(disk)? < needed {
             self.runner.end_pushed().await;
             forget_unused(&mut self.versions(), 0);
@@ -223,25 +216,8 @@ impl Shared {
     }
 }
 
-/// Makes the recogniser's folder, and the file system of its program if the version has one.
-fn merge(into: &Path, layers: &[Arc<OwnFolder>], targets: &[Target], manifest: &[u8]) -> io::Result<()> {
-    // These files are layers too, so that no link of the version can lead them elsewhere.
-    let (etc, top) = (into.join("etc"), into.join("top"));
-    std::fs::create_dir_all(etc.join("etc"))?;
-    ETC.iter()
-        .try_for_each(|(name, text)| std::fs::write(etc.join("etc").join(name), text))?;
-    std::fs::create_dir(&top)?;
-    std::fs::write(top.join(MANIFEST_FILE), manifest)?;
-    for (target, folder, last) in [(Target::Folder, RECOGNISER, top), (Target::Root, ROOT, etc)] {
-        let own = layers.iter().zip(targets).filter(|(_, its)| **its == target);
-        for layer in own.map(|(layer, _)| layer.path()).chain([&*last]) {
-            layer::merge(layer, &into.join(folder))?;
-        }
-    }
-    Ok(())
-}
-
-fn free_bytes(folder: &Path) -> io::Result<u64> {
+/// The room on a folder's disk.
+pub(crate) fn free_bytes(folder: &Path) -> io::Result<u64> {
     let path = std::ffi::CString::new(folder.as_os_str().as_bytes())?;
     // SAFETY: all-zero bytes are a valid value, and both pointers outlive the call.
     unsafe {

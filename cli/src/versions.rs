@@ -1,29 +1,36 @@
-//! Makes a version of a folder or an image, and stores its files in the cluster. Start with [`store`].
+//! Makes a version of a folder or an image, tries it, and sends it to the cluster. Start with [`Version::pack`].
 //!
 //! The same input gives the same version. Large files and packages get layers of their own, so that a new version
-//! sends, stores and unpacks only what has changed.
+//! packs, sends, stores and unpacks only what has changed. All layers wait in a cache on this machine.
 
+mod cache;
+mod conda;
+mod downloads;
+mod folder;
 mod image;
+mod lock;
 mod parts;
 mod python;
+mod s3;
+mod send;
 mod tree;
+pub mod trial;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rebound_agent_protocol::layer::MAX_VERSION_BYTES;
 use rebound_agent_protocol::manifest::{
-    Arch, MANIFEST_FILE, Manifest, ManifestError, Package, SELF_TEST_PHOTO, Target, read_secrets,
+    MANIFEST_FILE, Manifest, ManifestError, Package, SELF_TEST_PHOTO, Target, read_secrets,
 };
-use rebound_client::{Client, ClientError, file_digest};
+use rebound_client::{ClientError, file_digest};
 use rebound_console::exit::Failure;
 use rebound_console::output::Out;
-use rebound_proto::v1;
 use serde::Serialize;
 
+use cache::Packed;
 pub use image::Image;
-use parts::{Sender, Stored};
-use tree::Tree;
+use parts::Stored;
 
 /// The sample of a version that has none of its own: a drawn shelf.
 pub const SAMPLE: &[u8] = include_bytes!("../../agent/recognisers/shelf/self-test.jpg");
@@ -61,106 +68,150 @@ impl From<VersionError> for Failure {
     }
 }
 
-/// Sends the files that the cluster lacks, and returns the request that makes a version of them.
-pub async fn store(client: &Client, source: Source, out: &mut Out) -> Result<v1::PushRequest, VersionError> {
-    let empty = tempfile::tempdir()?;
-    let folder = source.folder.as_deref().unwrap_or(empty.path());
-    let text = match (&source.folder, &source.image) {
-        (None, Some(image)) => {
-            let name = toml::Value::from(source.name.unwrap_or_else(|| image.short_name()));
-            format!("format = 1\nname = {name}\nkind = \"server\"\n")
+/// A version whose layers are in this machine's cache.
+pub struct Version {
+    /// The user's manifest, and its text.
+    pub manifest: Manifest,
+    text: String,
+    /// The section that the manifest gets, without its layers.
+    package: Package,
+    /// The program to try if the image's does not start with the argument `serve`.
+    other_program: Option<Vec<PathBuf>>,
+    secrets: BTreeMap<String, String>,
+    root: Option<Packed>,
+    downloads: Option<Packed>,
+    /// The name of its downloads in the cache. It stays the same while the user works on the model.
+    downloads_key: String,
+    folder: Vec<Packed>,
+}
+
+impl Version {
+    /// Checks the source, and packs what the cache lacks.
+    pub fn pack(source: Source, out: &mut Out) -> Result<Version, VersionError> {
+        let empty = tempfile::tempdir()?;
+        let folder = source.folder.as_deref().unwrap_or(empty.path());
+        let text = match (&source.folder, &source.image) {
+            (None, Some(image)) => {
+                let name = toml::Value::from(source.name.unwrap_or_else(|| image.short_name()));
+                format!("format = 1\nname = {name}\nkind = \"server\"\n")
+            }
+            _ if !folder.join(MANIFEST_FILE).exists() => {
+                let why = format!(
+                    "{} has no {MANIFEST_FILE}; `rebound recogniser new` writes an example",
+                    folder.display()
+                );
+                return Err(VersionError::Input(why));
+            }
+            _ => Manifest::text(folder).map_err(wrong)?,
+        };
+        let mut package = Package::default();
+        let manifest = Manifest::parse(folder, with_package(&text, &package)?.as_bytes()).map_err(wrong)?;
+        check(&manifest, source.image.is_some())?;
+        let secrets = read_secrets(&manifest.secrets).map_err(VersionError::Input)?;
+        // A wrong folder must be refused before minutes of other work.
+        folder::read(&manifest)?;
+
+        cache::sweep()?;
+        let (root, other_program) = match &source.image {
+            Some(image) => {
+                let (packed, description) = image.pack(out)?;
+                (Some(packed), description.apply(&manifest, &mut package)?)
+            }
+            None => (python::pack(&manifest, &mut package, out)?, None),
+        };
+        if root.is_none() && manifest.has_program() {
+            out.note("The program will see each worker's own /usr. To bring the tools that it needs, name them in `system`.");
         }
-        _ if !folder.join(MANIFEST_FILE).exists() => {
-            let why = format!(
-                "{} has no {MANIFEST_FILE}; `rebound recogniser new` writes an example",
-                folder.display()
-            );
-            return Err(VersionError::Input(why));
+        // Python's lock file is in the folder by now.
+        let mut own = folder::read(&manifest)?;
+        folder::describe(&manifest, &own, out)?;
+        if manifest.self_test_photo().is_none() {
+            own.add(SELF_TEST_PHOTO, SAMPLE);
         }
-        _ => Manifest::text(folder).map_err(wrong)?,
-    };
-    let mut package = Package::default();
-    let manifest = Manifest::parse(folder, with_package(&text, &package)?.as_bytes()).map_err(wrong)?;
+        package.arch = package
+            .arch
+            .or_else(|| own.arch().filter(|_| manifest.has_program()));
+        let origin = (
+            source.folder.as_deref().map(Path::canonicalize).transpose()?,
+            source.image.map(|image| image.name),
+        );
+        let downloads_key = cache::key(&format!("downloads-{}", manifest.name), format!("{origin:?}"));
+        let version = Version {
+            folder: own.pack_each(Target::Folder)?,
+            downloads: Packed::find(&downloads_key)?,
+            manifest,
+            text,
+            package,
+            other_program,
+            secrets,
+            root,
+            downloads_key,
+        };
+        version.check_size()?;
+        Ok(version)
+    }
+
+    fn packed(&self) -> impl Iterator<Item = &Packed> {
+        self.root.iter().chain(&self.downloads).chain(&self.folder)
+    }
+
+    fn layers(&self) -> impl Iterator<Item = &Stored> {
+        self.packed().flat_map(|packed| &packed.layers)
+    }
+
+    /// What it takes in the cluster, in bytes.
+    pub fn stored_bytes(&self) -> u64 {
+        self.layers().map(|stored| stored.bytes).sum()
+    }
+
+    /// What it takes on a worker's disk, in bytes.
+    pub fn unpacked_bytes(&self) -> u64 {
+        self.layers().map(|stored| stored.layer.bytes).sum()
+    }
+
+    fn check_size(&self) -> Result<(), VersionError> {
+        if self.unpacked_bytes() > MAX_VERSION_BYTES {
+            return Err(too_large());
+        }
+        Ok(())
+    }
+
+    fn parts(&self) -> BTreeSet<String> {
+        self.layers()
+            .flat_map(|stored| stored.layer.parts.clone())
+            .collect()
+    }
+
+    /// The manifest as workers get it. Its digest names the version.
+    fn whole_manifest(&self) -> Result<String, VersionError> {
+        // The parts salt the digest, so that one table of guesses does not fit all versions.
+        let salted = serde_json::json!([self.parts(), self.secrets]).to_string();
+        let package = Package {
+            layers: self.layers().map(|stored| stored.layer.clone()).collect(),
+            secrets_sha256: (!self.secrets.is_empty()).then(|| file_digest(salted.as_bytes())),
+            ..self.package.clone()
+        };
+        let text = with_package(&self.text, &package)?;
+        Manifest::parse(self.manifest.dir(), text.as_bytes()).map_err(wrong)?;
+        Ok(text)
+    }
+}
+
+/// Refuses a manifest that does not fit its folder or its image.
+fn check(manifest: &Manifest, has_image: bool) -> Result<(), VersionError> {
     manifest.verify_files().map_err(wrong)?;
-    let secrets = read_secrets(&manifest.secrets).map_err(VersionError::Input)?;
-    if let Some(sample) = manifest.self_test_photo().filter(|sample| !sample.is_file()) {
-        return Err(VersionError::Input(format!(
-            "the sample {} is missing",
-            sample.display()
-        )));
-    }
-    // A wrong folder must be refused before minutes of other work.
-    Tree::of_recogniser(&manifest)?;
-
-    let mut sender = Sender::new(client, out.quiet);
-    let mut stored = match &source.image {
-        Some(_) if !manifest.has_program() => {
-            return Err(VersionError::Input(
-                "an image needs the kind `server` or `command`".into(),
-            ));
+    let why = match manifest.self_test_photo() {
+        Some(sample) if !sample.is_file() => &format!("the sample {} is missing", sample.display()),
+        _ if !manifest.has_program() && (has_image || !manifest.system.is_empty()) => {
+            "an image and `system` need the kind `server` or `command`"
         }
-        Some(image) => image.store(&mut package, &mut sender, out).await?,
-        None if manifest.has_program() && manifest.program().is_empty() => {
-            return Err(VersionError::Input(
-                "the manifest names no program; add `program`, or push an --image".into(),
-            ));
+        _ if has_image && !manifest.system.is_empty() => "an image brings its own packages; remove `system`",
+        _ if !has_image && manifest.has_program() && manifest.program().is_empty() => {
+            "the manifest names no program; add `program`, or push an --image"
         }
-        None => python::store(&manifest, &mut package, &mut sender, out).await?,
+        _ => return Ok(()),
     };
-    // Python's lock file is in the folder by now.
-    let mut own = Tree::of_recogniser(&manifest)?;
-    if manifest.self_test_photo().is_none() {
-        own.add(SELF_TEST_PHOTO, SAMPLE);
-    }
-    package.arch = package
-        .arch
-        .or_else(|| own.arch().filter(|_| manifest.has_program()));
-    for (path, bytes) in own.large_files() {
-        out.note(&format!(
-            "The version has {}, of {}.",
-            path.display(),
-            indicatif::HumanBytes(bytes)
-        ));
-    }
-    stored.extend(own.store(Target::Folder, &mut sender).await?);
-    if stored.iter().map(|stored| stored.layer.bytes).sum::<u64>() > MAX_VERSION_BYTES {
-        return Err(too_large());
-    }
-
-    let bytes = stored.iter().map(|stored| stored.bytes).sum();
-    package.layers = stored.into_iter().map(|Stored { layer, .. }| layer).collect();
-    let parts = BTreeSet::from_iter(package.layers.iter().flat_map(|layer| layer.parts.clone()));
-    // The parts salt the digest, so that one table of guesses does not fit all versions.
-    package.secrets_sha256 = (!secrets.is_empty())
-        .then(|| file_digest(serde_json::json!([parts, secrets]).to_string().as_bytes()));
-    let text = with_package(&text, &package)?;
-    let digest = Manifest::parse(folder, text.as_bytes())
-        .map_err(wrong)?
-        .digest_hex();
-    client.put_version_file(&digest, text.into()).await?;
-    out.note(&sender.finish(bytes));
-    let arch = package.arch.map_or(v1::Arch::Unspecified, |arch| match arch {
-        Arch::X86 => v1::Arch::X8664,
-        Arch::Arm => v1::Arch::Arm64,
-    });
-    Ok(v1::PushRequest {
-        digest,
-        parts: parts.into_iter().collect(),
-        bytes,
-        resources: Some(v1::Resources {
-            milli_cpu: manifest.resources.milli_cpu,
-            memory_mib: manifest.resources.memory_mib,
-            gpus: manifest.resources.gpus,
-        }),
-        concurrency: manifest.concurrency(),
-        platform: Some(v1::Platform {
-            arch: arch.into(),
-            sandbox: manifest.has_program(),
-        }),
-        secrets: secrets.into_iter().collect(),
-        name: manifest.name,
-        ..Default::default()
-    })
+    Err(VersionError::Input(why.to_owned()))
 }
 
 /// The user's manifest, followed by the section `[package]`.
@@ -203,16 +254,4 @@ fn run(command: &mut std::process::Command, how: &str) -> Result<String, Version
         )));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
-/// A folder for large temporary files. It lies in the user's cache, because `/tmp` is often in memory.
-fn scratch() -> Result<tempfile::TempDir, VersionError> {
-    let cache = cache()?;
-    let made =
-        std::fs::create_dir_all(&cache).and_then(|()| tempfile::TempDir::with_prefix_in("push-", &cache));
-    made.map_err(|error| VersionError::Failed(format!("cannot write into {}: {error}", cache.display())))
-}
-
-fn cache() -> Result<PathBuf, VersionError> {
-    rebound_dev::command::fetch::cache().map_err(|failure| VersionError::Failed(failure.message))
 }

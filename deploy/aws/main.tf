@@ -39,13 +39,14 @@ locals {
   }]...)
 
   common = {
-    account   = local.account
-    cluster   = local.cluster
-    disk_gib  = var.disk_gib
-    keys      = var.keys
-    notices   = var.notices
-    partition = local.partition
-    tags      = local.tags
-    ways      = local.ways
+    account    = local.account
+    cluster    = local.cluster
+    disk_gib   = var.disk_gib
+    disk_mib_s = var.disk_mib_s
+    keys       = var.keys
+    notices    = var.notices
+    partition  = local.partition
+    tags       = local.tags
+    ways       = local.ways
   }
 }

@@ -121,6 +121,8 @@ output "cloud" {
       "version  = ${one.version}",
       "images   = { ${join(", ", [for arch, id in one.images : "${arch} = \"${id}\""])} }",
       "subnets  = { ${join(", ", [for zone, id in one.subnets : "${zone} = \"${id}\""])} }",
+      "disk_gib = ${one.disk_gib}",
+      try(["gpu      = ${replace(jsonencode(one.gpu), "\":", "\" = ")}"], []),
       var.notices ? ["notices  = \"${one.notices}\""] : [],
     ]],
     "",

@@ -13,7 +13,7 @@ locals {
 
   # Home is a region even without an entry.
   regions = merge(
-    { for name in compact([var.home]) : name => { images = {}, subnets = [], network = null, public_addresses = null } },
+    { for name in compact([var.home]) : name => { images = {}, gpu_images = {}, subnets = [], network = null, public_addresses = null } },
     var.regions,
   )
   away = toset([for name in keys(local.regions) : name if local.has_servers && name != local.home])
@@ -28,6 +28,11 @@ locals {
     for name, one in local.regions :
     name => length(one.images) > 0 ? one.images : { for arch in local.architectures : arch => data.aws_ssm_parameter.image["${name} ${arch}"].insecure_value }
   }
+
+  gpu_images = merge(
+    { for name, one in local.regions : name => one.gpu_images },
+    { for name, one in data.aws_ssm_parameter.gpu_image : name => { x86_64 = one.insecure_value } },
+  )
 
   # Servers buy only what has an image, and only what has an archive gets one.
   architectures = distinct(concat([var.architecture], keys(var.worker_releases)))
@@ -53,15 +58,23 @@ data "aws_ssm_parameter" "image" {
   }
 }
 
+# The newest Deep Learning Base image: Amazon Linux 2023 with NVIDIA's driver.
+data "aws_ssm_parameter" "gpu_image" {
+  for_each = toset([for name, one in local.regions : name if var.gpu_workers && length(one.gpu_images) == 0])
+  region   = each.key
+  name     = "/aws/service/deeplearning/ami/x86_64/base-oss-nvidia-driver-gpu-amazon-linux-2023/latest/ami-id"
+}
+
 module "region" {
   source   = "./region"
   for_each = local.regions
 
-  region  = each.key
-  images  = local.images[each.key]
-  subnets = each.value.subnets
-  common  = local.common
-  profile = aws_iam_instance_profile.own["worker"].arn
+  region     = each.key
+  images     = local.images[each.key]
+  gpu_images = local.gpu_images[each.key]
+  subnets    = each.value.subnets
+  common     = local.common
+  profile    = aws_iam_instance_profile.own["worker"].arn
 
   network = !local.has_servers ? null : {
     cidr             = local.networks[each.key]

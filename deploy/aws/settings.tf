@@ -9,7 +9,9 @@ locals {
       version  = module.region[name].template.version
       images   = local.images[name]
       subnets  = module.region[name].subnets
+      disk_gib = var.disk_gib
     },
+    { for key in ["gpu"] : key => module.region[name].gpu if length(local.gpu_images[name]) > 0 },
     { for key in ["public_addresses"] : key => local.public_addresses[name] if local.has_servers },
     [for url in [module.region[name].notices] : { notices = url } if var.notices]...
   )]

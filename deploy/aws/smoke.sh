@@ -2,13 +2,15 @@
 # Proves a release on an AWS account: makes a cluster with the lines of README.md, tries it, and destroys it.
 # See docs/operate/SMOKE.md.
 #
-#   deploy/aws/smoke.sh REGION ARCHIVE
+#   deploy/aws/smoke.sh [--gpu] REGION ARCHIVE
 #
 # shellcheck disable=SC2317,SC2329 # Functions are called by name, in shells of their own.
 set -euo pipefail
 
+export gpu=false
+if [ "${1:-}" = --gpu ]; then gpu=true && shift; fi
 if [ $# != 2 ] || [[ ! $1 =~ ^[a-z]+(-[a-z]+)+-[0-9]+$ ]] || [ ! -f "$2" ]; then
-  echo "usage: $0 REGION ARCHIVE, such as eu-west-1 and the rebound-*.tar.gz of \`make package\`" >&2
+  echo "usage: $0 [--gpu] REGION ARCHIVE, such as eu-west-1 and the rebound-*.tar.gz of \`make package\`" >&2
   exit 2
 fi
 
@@ -46,7 +48,7 @@ check_this_machine() {
   cp "$archive" rebound.tar.gz
   tar --extract --file rebound.tar.gz --wildcards 'opt/rebound/rebound*' 'opt/rebound/age*' opt/rebound/recognisers/shelf
   rebound --version
-  printf '%s = "%s"\n' cluster "$name" home "$AWS_REGION" release rebound.tar.gz destroy_data true >terraform.tfvars
+  printf '%s = "%s"\n' cluster "$name" home "$AWS_REGION" release rebound.tar.gz destroy_data true gpu_workers "$gpu" >terraform.tfvars
 }
 
 check_the_account() {
@@ -55,8 +57,8 @@ check_the_account() {
   plan=$(aws freetier get-account-plan-state --region us-east-1 --query accountPlanType) || plan=unknown
   [ "$plan" != FREE ] || fail "The account is on the Free plan. Move it to a paid one in the Billing console."
   echo "Plan: $plan"
-  # Standard types, on demand and as spot.
-  for quota in L-1216C47A L-34B43A08; do
+  # Standard types, and those of the classes G and VT; each on demand and as spot.
+  for quota in L-1216C47A L-34B43A08 $(! $gpu || echo L-DB2E81BA L-3819A6DF); do
     which=(--region "$AWS_REGION" --service-code ec2 --quota-code "$quota")
     vcpus=$(aws service-quotas get-service-quota "${which[@]}" --query Quota.Value ||
       aws service-quotas get-aws-default-service-quota "${which[@]}" --query Quota.Value)
@@ -72,6 +74,23 @@ compare_the_report() {
   actions='[.actions[] | "\(.task) \(.sku)"] | sort'
   jq "$actions" visits/visit-0001/truth.json >expected.json
   jq "$actions" report.json | diff expected.json -
+}
+
+use_a_gpu() {
+  mkdir gpu
+  printf '%s\n' 'format = 1' 'name = "gpu"' 'kind = "command"' 'resources.gpus = 1' 'command.program = ["./run"]' >gpu/manifest.toml
+  cat >gpu/run <<'END'
+#!/usr/bin/python3
+import ctypes, json, subprocess
+cuda, context = ctypes.CDLL("libcuda.so.1"), ctypes.c_void_p()
+error = cuda.cuInit(0) or cuda.cuDevicePrimaryCtxRetain(ctypes.byref(context), 0)
+assert not error, f"CUDA's error {error}"
+print(json.dumps({"gpus": subprocess.check_output(["nvidia-smi", "--list-gpus"], text=True)}))
+END
+  chmod +x gpu/run
+  # An hour of the smallest machine with a GPU costs up to a dollar.
+  rebound scale set --hour-usd 2 --day-usd 3
+  rebound recogniser push ./gpu --no-local-trial
 }
 
 check_the_cloud() {
@@ -182,7 +201,7 @@ finish() {
   printf '  %s\n' "${proved[@]:-nothing}"
   echo "Not proved:"
   printf '  %s\n' "${unproved[@]}" "a domain, sleep, three servers, other regions, a roll, a restore of the cluster" \
-    "arm64, bursts, spot interruptions, workers that end themselves, alarms, mail, the bill"
+    "$($gpu || echo 'GPUs, ')arm64, bursts, spot interruptions, workers that end themselves, alarms, mail, the bill"
   printf '%s\n' "Logs and consoles: $folder" "$end"
   exit "$code"
 }
@@ -197,6 +216,7 @@ while read -r line; do
 done < <(sed -n '/^tofu init/,$ { /^```/q; s/  *# .*//; p }' "$module/README.md")
 [[ ${commands[*]} = *--day-usd* ]] || fail "$module/README.md lacks the lines from \`tofu init\` to \`rebound policy apply\`."
 step compare_the_report "the report has the actions that the shelves call for"
+if $gpu; then step use_a_gpu "a pushed program opens a GPU with CUDA on a bought machine"; fi
 step check_the_cloud "cloud check --launch passes on the server"
 step replace_the_server "a new server replaces the old one, and has the same report"
 step verify_a_backup "a backup can be restored"

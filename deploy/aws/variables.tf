@@ -114,6 +114,8 @@ variable "regions" {
   type = map(object({
     # By architecture. By default the stock image of Amazon Linux 2023.
     images = optional(map(string), {})
+    # The same for machines with a GPU. See `gpu_workers`.
+    gpu_images = optional(map(string), {})
     # Only with `servers`: one subnet for each zone, all in one VPC.
     subnets = optional(set(string), [])
     # By default a /16 of 10.0.0.0/8 that is different for each region.
@@ -142,7 +144,7 @@ variable "regions" {
   }
 
   validation {
-    condition     = alltrue(flatten([for one in var.regions : [for id in values(one.images) : startswith(id, "ami-")]]))
+    condition     = alltrue(flatten([for one in var.regions : [for id in concat(values(one.images), values(one.gpu_images)) : startswith(id, "ami-")]]))
     error_message = "Write images by their ids, which begin with ami-."
   }
 
@@ -309,6 +311,30 @@ variable "disk_gib" {
   validation {
     condition     = var.disk_gib >= 1 && floor(var.disk_gib) == var.disk_gib
     error_message = "Write a whole number of GiB, for example 20."
+  }
+}
+
+variable "disk_mib_s" {
+  description = "How fast a worker's disk writes, in MiB a second. That bounds how soon a large model is unpacked. By default 125, which is free."
+  type        = number
+  default     = null
+
+  validation {
+    # More needs further IOPS.
+    condition     = var.disk_mib_s == null ? true : contains(range(125, 751), var.disk_mib_s)
+    error_message = "Write a whole number from 125 to 750."
+  }
+}
+
+variable "gpu_workers" {
+  description = "Whether workers with a GPU start from Amazon's image with NVIDIA's driver, in regions without `gpu_images`. The stock image has no driver."
+  type        = bool
+  default     = false
+  nullable    = false
+
+  validation {
+    condition     = !var.gpu_workers || length(var.servers) == 0
+    error_message = "With `servers`, the workers' images have the programs. Name yours in each region's `gpu_images`."
   }
 }
 

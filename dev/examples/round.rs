@@ -94,6 +94,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             due: vec![(Some(Time(NOW.0 + 900 * SECOND)), photos)],
             is_upload: false,
             slower: 0,
+            version: None,
         });
         let round = |fleet: &Fleet| capacity(Index::default(), NOW, fleet);
         time(

@@ -152,7 +152,8 @@ pub fn items(setup: &Setup, usage: &Usage, workers: Source) -> Vec<Item> {
         "months",
         CLOUDWATCH_SOURCE,
     );
-    let addresses = known * usage.awake_hours + balancers * BALANCER_ZONES * usage.hours;
+    // Servers keep their addresses while they sleep.
+    let addresses = (known + balancers * BALANCER_ZONES) * usage.hours;
     let photos = usage.photos.max(usage.uploads);
     // The store is asked once whether an upload is safe. Then a worker reads it, and the backups do for each place.
     let (writes, reads) = (bucket + places, bucket * (2.0 + places));

@@ -32,6 +32,8 @@ pub struct Experience {
     pub demand: Vec<(String, Resources)>,
     /// Measured speeds: recogniser, instance type, machine time for one photo in µs.
     pub speeds: Vec<(String, String, u64)>,
+    /// For pushed versions: the µs that a photo took on the pusher's machine. They take the place of speeds from files.
+    pub first_speeds: BTreeMap<String, u64>,
     /// Totals of each pool that was used.
     pub pools: BTreeMap<Pool, Totals>,
     /// Launches of the last hour that got fewer machines than they asked for. Launches that the cloud refused are not
@@ -61,7 +63,17 @@ impl Experience {
     /// work, each with the resources of one slot.
     pub fn of(state: &State, demand: Vec<(String, Resources)>) -> Experience {
         let speeds = state.measures.iter();
-        let speeds = speeds.map(|((name, kind), one)| (name.clone(), kind.clone(), one.us_per_photo));
+        let mut speeds =
+            Vec::from_iter(speeds.map(|((name, kind), one)| (name.clone(), kind.clone(), one.us_per_photo)));
+        let mut first_speeds = BTreeMap::new();
+        for (id, version) in state.recognisers.iter() {
+            let mut name = version.label(id);
+            if state.recognisers.usual(&version.name) == Some(*id) {
+                stand_for_name(&mut speeds, &name, &version.name, version.photo_us > 0);
+                name.clone_from(&version.name);
+            }
+            first_speeds.extend((version.photo_us > 0).then_some((name, version.photo_us)));
+        }
         let mut pools: BTreeMap<Pool, Totals> = BTreeMap::new();
         for (pool, record) in state.pools.iter() {
             let totals = Totals {
@@ -94,10 +106,22 @@ impl Experience {
             template: policy.template,
             terms: policy.billing,
             named_types: policy.named_types().cloned().collect(),
-            speeds: speeds.collect(),
+            speeds,
+            first_speeds,
             pools,
             partial_launches: partial_launches(state.launches.iter().rev(), state.now()),
         }
+    }
+}
+
+/// Gives the speeds of the version `label` the plain `name`. Those that have that name are of other versions, and serve
+/// only while nothing is known of this one.
+fn stand_for_name(speeds: &mut Vec<(String, String, u64)>, label: &str, name: &str, has_first_speed: bool) {
+    if has_first_speed || speeds.iter().any(|(of, ..)| of == label) {
+        speeds.retain(|(of, ..)| of != name);
+    }
+    for (of, ..) in speeds.iter_mut().filter(|(of, ..)| of == label) {
+        name.clone_into(of);
     }
 }
 
@@ -129,6 +153,24 @@ mod tests {
     use rebound_core::types::{Market, MicroUsd};
 
     use super::*;
+
+    #[test]
+    fn a_name_has_the_speeds_of_its_version_as_soon_as_there_are_any() {
+        let of_name = |label, has_first_speed| {
+            let speed = |(name, us): (&str, u64)| (name.to_owned(), format!("type-{us}"), us);
+            let mut speeds = Vec::from([("mine", 1), ("mine@02", 2), ("mine@03", 3)].map(speed));
+            stand_for_name(&mut speeds, label, "mine", has_first_speed);
+            Vec::from_iter(
+                speeds
+                    .iter()
+                    .filter(|(name, ..)| name == "mine")
+                    .map(|(.., us)| *us),
+            )
+        };
+        assert_eq!(of_name("mine@02", false), [2]);
+        assert_eq!(of_name("mine@04", false), [1]);
+        assert!(of_name("mine@04", true).is_empty());
+    }
 
     #[test]
     fn launches_that_got_too_few_machines_are_remembered_for_an_hour() {

@@ -101,6 +101,8 @@ pub struct Throughputs {
     /// For each recogniser, the estimated µs that one vCPU needs for a photo. It comes from the row `other` in the
     /// table of speeds, and applies to instance types that were not measured.
     others: BTreeMap<String, u64>,
+    /// Like `others`, but also for GPUs: the time of a pushed version on its pusher's machine.
+    first: BTreeMap<String, u64>,
     /// Only [`Throughputs::extrapolated`] fills it.
     pub(crate) families: Estimates,
 }
@@ -182,6 +184,12 @@ impl Throughputs {
         Ok(())
     }
 
+    /// Forgets the recogniser's speeds. Until a machine is measured, a photo is assumed to take `us` µs in its slot.
+    pub fn start_from(&mut self, recogniser: &str, us: u64) {
+        self.measured.retain(|(name, _), _| name != recogniser);
+        self.first.insert(recogniser.to_owned(), us);
+    }
+
     /// The speeds for the photos of `need`, with an estimate for each family that was never measured. The recorded speeds
     /// are those of the recogniser's `usual` photos, which may fill other numbers of slots.
     ///
@@ -219,7 +227,8 @@ impl Throughputs {
     /// The µs of a photo on one vCPU or GPU where nothing was measured.
     fn assumed(&self, need: &Need) -> u64 {
         let on_vcpus = self.others.get(&need.recogniser).filter(|_| need.slot.gpus == 0);
-        on_vcpus.copied().unwrap_or(need.vcpu_us_per_photo)
+        let first = self.first.get(&need.recogniser);
+        first.or(on_vcpus).copied().unwrap_or(need.vcpu_us_per_photo)
     }
 
     /// The speed that a machine can sustain; for a burstable type, the speed at its CPU baseline. `None` if the machine

@@ -69,6 +69,8 @@ pub struct MarketSetup {
 /// Builds the market view that the buying policy reads; see the module.
 pub struct MarketTracker {
     setup: MarketSetup,
+    /// The speeds of `setup`, and over them those that the cluster knows.
+    throughputs: Throughputs,
     book: PriceBook,
     feed: Feed,
     catalogue: Catalogue,
@@ -98,6 +100,7 @@ impl MarketTracker {
         let mut book = PriceBook::default();
         book.set_on_demand(std::mem::take(&mut setup.on_demand));
         Ok(MarketTracker {
+            throughputs: setup.throughputs.clone(),
             setup,
             book,
             feed: Feed::new(),
@@ -146,9 +149,16 @@ impl MarketTracker {
                 self.other_needs.push((name.clone(), *slot));
             }
         }
+        // Each push brings a new version, and each ranking takes time.
+        self.needs
+            .retain(|name, _| !name.contains('@') || seen.contains(name));
+        self.throughputs.clone_from(&self.setup.throughputs);
+        for (name, us) in &experience.first_speeds {
+            self.throughputs.start_from(name, *us);
+        }
         for (name, kind, us) in &experience.speeds {
             // Ignore the error: only a speed of 0 µs is invalid, and a cluster never stores that speed.
-            let _ = self.setup.throughputs.record(name, kind, 1, *us);
+            let _ = self.throughputs.record(name, kind, 1, *us);
         }
         self.terms = experience.terms;
         self.setup.limits.named.clone_from(&experience.named_types);
@@ -254,7 +264,7 @@ impl MarketTracker {
         for (need, other) in usual.chain(others) {
             let (need, name) = (&need, need.recogniser.clone());
             let usual = self.needs.get(&name).unwrap_or(need);
-            let throughputs = self.setup.throughputs.extrapolated(need, usual, &self.catalogue);
+            let throughputs = self.throughputs.extrapolated(need, usual, &self.catalogue);
             let inputs = RankInputs {
                 catalogue: &self.catalogue,
                 throughputs: &throughputs,

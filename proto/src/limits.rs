@@ -8,6 +8,12 @@ pub const APPEND_BYTES_MAX: usize = 256 * 1024;
 pub const URI_BYTES_MAX: usize = 4_096;
 /// Largest uploaded photo, in bytes.
 pub const UPLOAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+/// The further time that an upload over HTTP earns with so many bytes. One that brings 2 KiB a second never runs out of
+/// time, and one that drips cannot hold a server's memory for ever.
+pub fn time_for_upload(bytes: usize) -> std::time::Duration {
+    std::time::Duration::from_micros(bytes as u64 * 1_000_000 / 2048)
+}
 /// Longest part of a document, in bytes. Larger documents are split over several entries, so that no large entry delays
 /// other entries.
 pub const DOCUMENT_PART_BYTES_MAX: usize = 256 * 1024;

@@ -45,6 +45,9 @@ pub struct Platform {
     /// The worker can run programs in a sandbox, or the version has a program.
     #[prost(bool, tag = "2")]
     pub sandbox: bool,
+    /// The free space of a worker's disk when its agent started; 0: unknown. Not used for a version.
+    #[prost(uint32, tag = "3")]
+    pub disk_mib: u32,
 }
 /// Why a call was refused. Sent in the details of the gRPC status.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19151,6 +19154,11 @@ pub mod uploads_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PutUrlRequest {
+    #[prost(string, tag = "1")]
+    pub digest: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PushRequest {
     #[prost(uint64, tag = "1")]
@@ -19184,6 +19192,21 @@ pub struct PushRequest {
     /// False: once the version has passed its trial, its name means it. True: only jobs that name its digest use it.
     #[prost(bool, tag = "11")]
     pub keep_current: bool,
+    /// How long a photo took on the pusher's machine; 0: not measured. Buying starts from it. Below cluster version 17, it
+    /// is ignored.
+    #[prost(uint64, tag = "12")]
+    pub photo_us: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoomRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoomReply {
+    /// 0: not known.
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VersionsRequest {
@@ -19406,6 +19429,28 @@ pub mod recognisers_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// The most room on the disk of any worker that runs, or that the cluster can buy.
+        pub async fn room(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RoomRequest>,
+        ) -> std::result::Result<tonic::Response<super::RoomReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/Room",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "Room"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Like `Files.Missing`, for the files of versions.
         pub async fn missing(
             &mut self,
@@ -19452,6 +19497,32 @@ pub mod recognisers_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("rebound.v1.Recognisers", "Put"));
             self.inner.client_streaming(req, path, codec).await
+        }
+        /// Where such a file can be sent with HTTP's `PUT` instead, within five minutes. S3 refuses any other content. Without
+        /// an address in the reply, use `Put`.
+        pub async fn put_url(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutUrlRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VersionFileUrlReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Recognisers/PutUrl",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Recognisers", "PutUrl"));
+            self.inner.unary(req, path, codec).await
         }
         /// Records a version whose files are stored, and opens its trial: a job that reads its sample. Safe to repeat. A
         /// broken version gets a new trial.
@@ -19558,6 +19629,11 @@ pub mod recognisers_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RecognisersServer.
     #[async_trait]
     pub trait Recognisers: std::marker::Send + std::marker::Sync + 'static {
+        /// The most room on the disk of any worker that runs, or that the cluster can buy.
+        async fn room(
+            &self,
+            request: tonic::Request<super::RoomRequest>,
+        ) -> std::result::Result<tonic::Response<super::RoomReply>, tonic::Status>;
         /// Like `Files.Missing`, for the files of versions.
         async fn missing(
             &self,
@@ -19571,6 +19647,15 @@ pub mod recognisers_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::PutFileRequest>>,
         ) -> std::result::Result<tonic::Response<super::PutFileReply>, tonic::Status>;
+        /// Where such a file can be sent with HTTP's `PUT` instead, within five minutes. S3 refuses any other content. Without
+        /// an address in the reply, use `Put`.
+        async fn put_url(
+            &self,
+            request: tonic::Request<super::PutUrlRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VersionFileUrlReply>,
+            tonic::Status,
+        >;
         /// Records a version whose files are stored, and opens its trial: a job that reads its sample. Safe to repeat. A
         /// broken version gets a new trial.
         async fn push(
@@ -19670,6 +19755,49 @@ pub mod recognisers_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
+                "/rebound.v1.Recognisers/Room" => {
+                    #[allow(non_camel_case_types)]
+                    struct RoomSvc<T: Recognisers>(pub Arc<T>);
+                    impl<T: Recognisers> tonic::server::UnaryService<super::RoomRequest>
+                    for RoomSvc<T> {
+                        type Response = super::RoomReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RoomRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::room(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RoomSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/rebound.v1.Recognisers/Missing" => {
                     #[allow(non_camel_case_types)]
                     struct MissingSvc<T: Recognisers>(pub Arc<T>);
@@ -19758,6 +19886,51 @@ pub mod recognisers_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Recognisers/PutUrl" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutUrlSvc<T: Recognisers>(pub Arc<T>);
+                    impl<
+                        T: Recognisers,
+                    > tonic::server::UnaryService<super::PutUrlRequest>
+                    for PutUrlSvc<T> {
+                        type Response = super::VersionFileUrlReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutUrlRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recognisers>::put_url(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutUrlSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -508,7 +508,7 @@ impl Node {
         let usual = |name, environment| state.recognisers.usual_resources(name, environment);
         let visits = state.active_visits(state.now()).into_keys();
         let expected = visits.map(|(env, name)| (name, usual(name, state.environment_name(env))));
-        let waiting = specs.iter().map(|spec| (spec.name(), spec.resources));
+        let waiting = specs.iter().map(|spec| (state.market_name(spec), spec.resources));
         for (name, resources) in expected.chain(waiting) {
             let want = (name.to_owned(), resources);
             if !wants.contains(&want) {

@@ -260,7 +260,12 @@ impl Replay {
             *photos.entry(&came.recogniser).or_default() += came.photos;
         }
         let (max, _) = photos.into_iter().max_by_key(|(_, photos)| *photos)?;
-        let speeds = self.speeds.get(max)?.values();
+        // The plain name comes before its versions.
+        let mut named = self
+            .speeds
+            .iter()
+            .filter(|(name, _)| name.split('@').next() == Some(max));
+        let speeds = named.next()?.1.values();
         let mut all: Vec<u64> = speeds
             .map(|speed| speed.us_per_photo.saturating_mul(speed.slots.into()))
             .collect();
@@ -334,6 +339,7 @@ mod tests {
             due: vec![(Some(Time(at.0 + 900 * SECOND)), 5_000)],
             is_upload: Default::default(),
             slower: Default::default(),
+            version: None,
         });
         fleet
     }

@@ -71,6 +71,7 @@ pushed() {
 }
 pushed /srv/folder | grep "metadata=no files=no,no" && passed a pushed program reaches no metadata service
 pushed /srv/imaged --image oci:/srv/image | grep "in the image" && passed an image runs under the unit
+pushed /srv/demanding | grep "all works" && passed a pushed program has netlink, chown and its writable layer
 runuser -u rebound-agent cat /var/lib/rebound-agent/earlier && passed the agent has the data of an earlier unit
 """
 FIRST_BOOT = """
@@ -96,6 +97,18 @@ may() { if "$@" >/dev/null 2>&1; then printf yes; else printf no; fi; }
 metadata=$(may curl -sf --max-time 20 -X PUT http://169.254.169.254/latest/api/token)
 files=$(may cat /var/lib/rebound/data/tls/issuer.key),$(may cat /etc/rebound/server.toml)
 printf '{"saw": "%s"}' "$(id -un) metadata=$metadata files=$files"
+"""
+# What ZeroMQ, gunicorn and nginx need. The machine lacks uv, so this uses its Python.
+DEMANDING = """#!/usr/bin/python3
+import os, resource, socket
+socket.socket(socket.AF_NETLINK, socket.SOCK_RAW).bind((0, 0))
+socket.socket().bind((socket.gethostname(), 80))
+for path in ["/etc/server.conf", "output"]:
+    open(path, "x").close()
+    os.chown(path, 33, 33)
+os.setuid(33)
+assert (os.umask(0), resource.getrlimit(resource.RLIMIT_NOFILE)[0]) == (0o022, 65536)
+print('["all works"]')
 """
 SLOTS = """
 trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
@@ -158,7 +171,8 @@ def pushable(folder: Path) -> dict[str, Path | str]:
     config = {"Entrypoint": ["/bin/sh", "-c"], "Cmd": ["""test -d /proc/self && echo '["in the image"]'"""]}
     manifest = 'format = 1\nname = "{}"\nkind = "command"\nlimits.photo_timeout_ms = 99000\n[command]\n'
     return {
-        "/usr/local/bin/skopeo": '#!/bin/sh\nfor last; do :; done\ncp -r /srv/image "${last#dir:}"\n',
+        "/usr/local/bin/skopeo": "#!/bin/sh\nfor last; do :; done\n"
+        'case $last in dir:*) cp -r /srv/image "${last#dir:}"; esac\n',
         "/srv/image/manifest.json": json.dumps(
             {"config": {"digest": "sha256:0c"}, "layers": [{"digest": "sha256:01"}]}
         ),
@@ -167,6 +181,8 @@ def pushable(folder: Path) -> dict[str, Path | str]:
         "/srv/imaged/manifest.toml": manifest.format("imaged"),
         "/srv/folder/manifest.toml": manifest.format("folder") + 'program = ["./probe"]\n',
         "/srv/folder/probe": PROBE,
+        "/srv/demanding/manifest.toml": manifest.format("demanding") + 'program = ["./run"]\n',
+        "/srv/demanding/run": DEMANDING,
     }
 
 

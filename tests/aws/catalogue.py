@@ -13,6 +13,8 @@ from moto.ec2.models.instance_types import INSTANCE_TYPES
 PRICES = {"c5.large": 0.096, "m5.large": 0.107, "m6i.large": 0.107, "t3a.small": 0.0204, "t3a.medium": 0.0408}
 # These families cannot start an HVM image, such as Amazon Linux 2023.
 PARAVIRTUAL = ("c1.", "m1.", "m2.", "t1.")
+# The only image that has a driver for GPUs.
+GPU_IMAGE = "ami-0d1a3100000000000"
 # The share of its memory that a machine's kernel offers.
 USABLE = 0.93
 # For each class: how its types begin, and the codes of its quotas. The first that fits counts.

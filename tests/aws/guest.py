@@ -75,6 +75,19 @@ def make_tools(environ: dict[str, str]) -> None:
     Path("/run/world/environment").write_text("".join(f"{name}={value}\n" for name, value in os.environ.items()))
 
 
+def make_gpu() -> None:
+    """Writes stand-ins for NVIDIA's driver. Its library only opens the device."""
+    os.mknod("/dev/nvidia0", stat.S_IFCHR, os.makedev(1, DEVICES["null"]))
+    os.chmod("/dev/nvidia0", 0o666)
+    for name in ("nvidia-smi", "nvidia-modprobe"):
+        Path("/usr/bin", name).write_text("#!/bin/sh\necho GPU 0: imitated\n")
+        Path("/usr/bin", name).chmod(0o755)
+    library = """#include <fcntl.h>
+        int cuInit(void) { return open("/dev/nvidia0", O_RDWR) < 0; }
+        int cuDevicePrimaryCtxRetain(void) { return 0; }"""
+    subprocess.run(["cc", "-shared", "-o", "/usr/lib64/libcuda.so.1", "-xc", "-"], input=library.encode(), check=True)
+
+
 def shut_down(*_: object) -> None:
     print("guest: shutting down", flush=True)
     services = {int(file.read_text()) for file in Path("/run/world").glob("*.pid")}
@@ -93,6 +106,7 @@ def main(folder: Path, endpoint: str) -> None:
     script = (folder / "user-data").read_bytes()
     more = folder.parents[1] / "environment.json"
     environ = json.loads(more.read_text()) if more.exists() else {}
+    has_gpu = (folder / "has-gpu").exists()
     socket.sethostname(folder.name)
     root = make_root(folder)
     with (folder / "pid").open("w") as told:
@@ -102,6 +116,8 @@ def main(folder: Path, endpoint: str) -> None:
         os.chroot(".")
         os.chdir("/")
         make_tools({"AWS_ENDPOINT_URL": endpoint} | environ)
+        if has_gpu:
+            make_gpu()
         signal.signal(signal.SIGTERM, shut_down)
         told.write(pid)
     if is_first:

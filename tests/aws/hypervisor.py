@@ -98,6 +98,8 @@ class Guest:
         (folder / "user-data").write_bytes(base64.b64decode(str(record.user_data or "")))
         (folder / "identity.pem").write_bytes(signer.certificate)
         (folder / "meminfo").write_text(catalogue.meminfo(record.instance_type))
+        if record.image_id == catalogue.GPU_IMAGE:
+            (folder / "has-gpu").touch()
         ip(
             f"netns add {record.id}",
             f"link add {self.link} up type veth peer name eth0 netns {record.id}",

@@ -7,18 +7,12 @@ import select
 import socket
 import subprocess
 import sys
-import threading
-from contextlib import suppress
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).parents[1] / "web"))
+from line import Line
+
 CLONE_NEWNET = 0x40000000
-
-
-def copy(source: socket.socket, sink: socket.socket) -> None:
-    with suppress(OSError):
-        while data := source.recv(65536):
-            sink.sendall(data)
-        sink.shutdown(socket.SHUT_WR)
 
 
 def forward(command: str) -> None:
@@ -31,6 +25,8 @@ def forward(command: str) -> None:
     listener = socket.create_server(("127.0.0.1", int(found[3])))
     with open(f"/proc/{pid}/ns/net") as namespace:
         assert ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET) == 0
+    # Users of Session Manager measure 0.6 to 0.8 MB a second: https://github.com/aws/amazon-ssm-agent/issues/664
+    tunnel = Line(bytes_a_second=800_000, round_trip_s=0.1)
     # A session ends with its machine.
     ended = os.pidfd_open(int(pid))
     while ended not in select.select([listener.fileno(), ended], [], [])[0]:
@@ -40,8 +36,7 @@ def forward(command: str) -> None:
         except OSError:
             near.close()
             continue
-        for ends in ((near, far), (far, near)):
-            threading.Thread(target=copy, args=ends, daemon=True).start()
+        tunnel.join(near, far)
 
 
 def run(machine: str, command: str) -> None:

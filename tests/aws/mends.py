@@ -1,6 +1,7 @@
 """Corrections of moto, where it differs from AWS in a way that matters here. Each says what AWS does."""
 
 import base64
+import copy
 import datetime
 import functools
 import json
@@ -19,6 +20,7 @@ from moto.budgets.responses import BudgetsResponse
 from moto.core.responses import ActionResult
 from moto.core.types import Base64EncodedString
 from moto.ec2.exceptions import EC2ClientError
+from moto.ec2.models import ec2_backends
 from moto.ec2.models.amis import AmiBackend
 from moto.ec2.models.elastic_block_store import EBSBackend
 from moto.ec2.models.fleets import Fleet
@@ -35,6 +37,7 @@ from moto.s3 import notifications
 from moto.s3.models import FakeBucket
 from moto.s3.responses import S3Response
 from moto.sqs.models import Queue
+from moto.ssm.models import SimpleSystemManagerBackend
 
 Json = dict[str, Any]
 MENDS: list[tuple[object, str, Callable[..., Any]]] = []
@@ -115,6 +118,20 @@ def _(original: Any, backend: Any, name: str, description: str) -> Any:
     if description == "Amazon":
         image.owner_id, image.owner_alias = "137112412989", "amazon"
     return image
+
+
+@mend(SimpleSystemManagerBackend, "get_parameter")
+def _(original: Any, backend: Any, name: str) -> Any:
+    """Amazon publishes an image with NVIDIA's driver. Machines of it get the stand-in of guest.py."""
+    if not name.startswith("/aws/service/deeplearning/"):
+        return original(backend, name)
+    found = copy.copy(original(backend, "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64"))
+    ec2 = ec2_backends[backend.account_id][backend.region_name]
+    image = copy.copy(ec2.amis[found.value])
+    image.id, image.name = catalogue.GPU_IMAGE, "Deep Learning Base OSS Nvidia Driver GPU AMI (Amazon Linux 2023)"
+    ec2.amis[image.id] = image
+    found.name, found.value = name, image.id
+    return found
 
 
 @mend(EBSBackend, "attach_volume")

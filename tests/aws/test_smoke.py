@@ -57,9 +57,9 @@ def install_tools(world):
 class Smoke(subprocess.Popen[str]):
     """A run of the script, in a process group as a terminal gives it."""
 
-    def __init__(self, world, region=HOME, script=SCRIPT):
+    def __init__(self, world, region=HOME, script=SCRIPT, options=()):
         self.world, self.said = world, ""
-        command = ["env", "--default-signal", script, region, world.module.variables()["release"]]
+        command = ["env", "--default-signal", script, *options, region, world.module.variables()["release"]]
         # The caller's own settings must have no effect.
         environ = world.environ | {"REBOUND_CREDENTIALS": "/nowhere", "TF_VAR_server_count": "3"}
         super().__init__(
@@ -181,6 +181,18 @@ def test_a_whole_run_with_a_burst(world):
     assert smoke.unproved().startswith("\n  a domain")
     consoles = [one.read_text() for one in world.folder.glob("rebound-smoke-*/console-*.log")]
     assert sum("the server is started" in one for one in consoles) == 2
+
+
+def test_a_run_with_a_gpu(world):
+    with Smoke(world, options=["--gpu"]) as smoke:
+        assert smoke.end() == 1 and "L-DB2E81BA --desired-value" in smoke.said
+    world.set_quotas(spot=QUOTA, on_demand=QUOTA, others=QUOTA)
+    with leaving_nothing(world), Smoke(world, options=["--gpu"]) as smoke:
+        assert smoke.end() == 0
+    assert "a pushed program opens a GPU" in smoke.said and "GPU" not in smoke.unproved()
+    machines = [one for group in world.client("ec2").describe_instances()["Reservations"] for one in group["Instances"]]
+    kinds = {(one["InstanceType"].startswith("g"), one["ImageId"] == catalogue.GPU_IMAGE) for one in machines}
+    assert kinds == {(True, True), (False, False)}
 
 
 def test_a_server_that_fails_in_a_burst(world):

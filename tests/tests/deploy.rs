@@ -40,6 +40,11 @@ fn the_end_of_an_agent_does_not_end_its_machine() {
     // charges for it. An agent ends after a notice, so its unit must leave the machine running.
     let text =
         fs::read_to_string(tree::root().join("deploy/systemd/rebound-agent.service")).expect("it is there");
+    // That line names `@reboot` to forbid it.
+    let text = String::from_iter(
+        text.lines()
+            .filter(|line| !line.starts_with("SystemCallFilter=~")),
+    );
     for way in [
         "poweroff",
         "shutdown",

@@ -17,13 +17,17 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
-from harness import ROOT, Cluster, temporary_cluster, until
+from harness import ENVIRON, ROOT, Cluster, temporary_cluster, until
 from pushing import Model
 
 ROUNDS = 3
 SETTINGS = 'env.OMP_NUM_THREADS = "1"\n[resources]\nmemory_mib = 1500'
 UV = str(Path(sys.executable).with_name("uv"))
 SERVE = re.findall(r"```python\n(.*?)```", (ROOT / "docs/apps/MODELS.md").read_text(), re.S)[0]
+# Its weights come from the folder, so that a benchmark can change them.
+SERVE = SERVE.replace('"resnet18.a1_in1k", pretrained=True', '"resnet18", checkpoint_path="model.safetensors"')
+# Without micromamba, the version has the same PyTorch as the peers.
+ENVIRON["PATH"] = os.defpath
 
 # Both peers load the model, read one photo, and then read all photos for each line on stdin.
 PEER = """
@@ -154,7 +158,7 @@ def weights(cluster: Cluster, photos: list[Path]) -> None:
         content[100_000::4000] = os.urandom(len(content[100_000::4000]))
         (model.folder / "model.safetensors").write_bytes(content)
         began = time.monotonic()
-        version = model.push()
+        version = model.push("--no-local-trial")
         (result,) = model.read([photos[0].read_bytes()])
         assert (result["outcome"], result["version"]) == ("succeeded", version[-8:])
         print(f"from push to the first result: {time.monotonic() - began:.1f} s; a plain load: {load:.1f} s")

@@ -11,6 +11,7 @@ import pytest
 from harness import ROOT, Cluster, clusters, need
 from network import Network
 from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
+from pushing import Model
 from reps import Tenant
 
 AXE = ROOT / "node_modules/axe-core/axe.min.js"
@@ -24,7 +25,7 @@ PHONE: dict[str, Any] = {
 DESKTOP: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
 # The longest files, which run first. So no process of xdist is left alone with one at the end.
 LONG = ["phones", "insight", "uploads", "shared_phones", "rep", "door", "map", "office", "monitoring", "phone_storms"]
-LONG += ["company", "recognisers", "versions"]
+LONG += ["company", "recognisers", "trials", "versions", "slow_lines", "images"]
 
 # A wait ends as soon as its condition holds. So a long limit costs nothing, and lets a slow machine pass.
 expect.set_options(timeout=60_000)
@@ -80,6 +81,11 @@ def new_cluster(
 def environment(cluster: Cluster) -> str:
     """The name of a new environment in the shared cluster."""
     return cluster.new_environment()
+
+
+@pytest.fixture
+def model(cluster: Cluster, environment: str, tmp_path: Path) -> Model:
+    return Model(cluster, tmp_path, environment)
 
 
 @pytest.fixture(scope="session")

@@ -56,6 +56,15 @@ def until(what: str, check: Callable[[], T | None], seconds: float = 30, pause: 
     return found
 
 
+def rebound(words: Sequence[object], config: Path, variables: dict[str, str]) -> subprocess.CompletedProcess[str]:
+    """Runs a command with the user's settings in the folder `config`."""
+    # uv lies beside this Python.
+    path = f"{Path(sys.executable).parent}:{ENVIRON['PATH']}"
+    environ = ENVIRON | {"XDG_CONFIG_HOME": str(config), "PATH": path} | variables
+    command = [str(word) for word in [PROGRAMS / "rebound", *words]]
+    return subprocess.run(command, capture_output=True, text=True, env=environ, timeout=300)
+
+
 def need(name: str, is_met: object, remedy: str) -> None:
     """Skips the test if the machine lacks something, unless REBOUND_REQUIRE names it. See tests/README.md."""
     if is_met:
@@ -257,11 +266,7 @@ class Cluster:
 
     def attempt(self, *words: object, **variables: str) -> subprocess.CompletedProcess[str]:
         """Like `run`, for a command that may fail, or that needs further environment variables."""
-        command = [PROGRAMS / "rebound", "--server", self.addresses(), *self.admin, *words]
-        # uv lies beside this Python.
-        path = f"{Path(sys.executable).parent}:{ENVIRON['PATH']}"
-        environ = ENVIRON | {"XDG_CONFIG_HOME": str(self.folder), "PATH": path} | variables
-        return subprocess.run(list(map(str, command)), capture_output=True, text=True, env=environ, timeout=300)
+        return rebound(["--server", self.addresses(), *self.admin, *words], self.folder, variables)
 
     def living(self) -> list[Server]:
         return [server for server in self.servers if server.process]

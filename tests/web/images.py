@@ -66,8 +66,8 @@ def with_libraries(*programs: Path) -> dict[str, bytes]:
     return {os.path.normpath(path)[1:]: Path(path).read_bytes() for path in paths}
 
 
-def colour_server(file: Path) -> Path:
-    """Saves an image with this Python and Pillow. Its server answers with a photo's mean colour."""
+def colour_server(file: Path, first: bytes = b"") -> Path:
+    """Saves an image with this Python and Pillow. Its server runs `first`, and then gives mean colours."""
     python, pillow = Path(sys.executable).resolve(), Path(PIL.__file__).parent
     folders = (Path(sysconfig.get_path("stdlib")), pillow)
     files = [
@@ -79,4 +79,4 @@ def colour_server(file: Path) -> Path:
     layer = with_libraries(python, *(path for path in files if path.suffix == ".so"))
     layer |= {str(path)[1:]: path.read_bytes() for path in files if path.suffix == ".py"}
     config = {"Entrypoint": [str(python), "/serve.py"], "Env": [f"PYTHONPATH={pillow.parent}"]}
-    return saved_image(file, [archive(layer), archive({"serve.py": COLOUR_SERVER})], config)
+    return saved_image(file, [archive(layer), archive({"serve.py": first + COLOUR_SERVER})], config)

@@ -7,7 +7,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from harness import PROGRAMS, Cluster, need
+from harness import PROGRAMS, Cluster, need, rebound
 
 # A recogniser's function, with `serve` from the Python client.
 PROGRAM = "import json, os, signal, sys, time\nfrom rebound_client import *\n"
@@ -33,6 +33,10 @@ class Model:
         (self.folder / "manifest.toml").write_text(manifest + f'program = ["python", "serve.py"]\n{server}\n')
         (self.folder / "serve.py").write_text(PROGRAM + textwrap.dedent(program))
         return self
+
+    def try_here(self, *options: object, **variables: str) -> subprocess.CompletedProcess[str]:
+        """Runs `recogniser try`, which is told of no cluster."""
+        return rebound(["recogniser", "try", self.folder, *options], self.folder.parent, variables)
 
     def try_push(self, *options: object, **variables: str) -> subprocess.CompletedProcess[str]:
         return self.cluster.attempt("recogniser", "push", self.folder, *options, **variables)

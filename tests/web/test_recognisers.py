@@ -6,16 +6,9 @@ import os
 import re
 from pathlib import Path
 
-import pytest
 from harness import Cluster, until
-from images import archive, saved_image, with_libraries
 from pushing import Model, need_sandbox
 from rebound_client import Client
-
-
-@pytest.fixture
-def model(cluster: Cluster, environment: str, tmp_path: Path) -> Model:
-    return Model(cluster, tmp_path, environment)
 
 
 def test_a_new_folder_is_pushed_as_it_is_and_again_gives_the_same_version(cluster: Cluster, tmp_path: Path) -> None:
@@ -143,7 +136,7 @@ def test_logs_show_what_was_printed_also_before_a_hang_and_no_secret_shows(model
 def test_a_program_reaches_no_keys_no_files_and_no_network(model: Model) -> None:
     cluster = model.cluster
     program = """
-        import glob, socket
+        import ctypes, glob, socket
         def reaches(port):
             with socket.socket() as one:
                 return one.connect_ex(("127.0.0.1", port)) == 0
@@ -157,7 +150,8 @@ def test_a_program_reaches_no_keys_no_files_and_no_network(model: Model) -> None
             return {
                 "ports": [port for port in photo.parameters.get("ports", []) if reaches(port)],
                 "paths": [path for path in photo.parameters.get("paths", []) if os.path.exists(path)],
-                "writes": [path for path in ["/tmp/a", "serve.py", "/opt/venv/a", "/usr/lib/a"] if writes(path)],
+                "writes": [path for path in ["/sys/devices/system/a", "/proc/sys/kernel/core_pattern"] if writes(path)],
+                "nests": ctypes.CDLL(None).unshare(0x10000000) == 0,
                 "interfaces": [line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in line],
                 "programs": [open(path).read().strip() for path in glob.glob("/proc/[0-9]*/comm")],
                 "variables": sorted(os.environ),
@@ -172,13 +166,30 @@ def test_a_program_reaches_no_keys_no_files_and_no_network(model: Model) -> None
     assert all(path.exists() for path in paths)
     asked = json.dumps({"ports": ports, "paths": [*map(str, paths), str(Path.home() / ".cache")]})
     seen = model.read([b"x"], "--parameters", asked)[0]["output"]
-    assert (seen["ports"], seen["paths"], seen["writes"]) == ([], [], ["/tmp/a"])
+    assert (seen["ports"], seen["paths"], seen["writes"], seen["nests"]) == ([], [], [], False)
     # Some kernels give each network tunnels that lead nowhere.
     assert set(seen["interfaces"]) - {"sit0", "tunl0", "ip6tnl0"} == {"lo"}
     assert not [name for name in seen["programs"] if name.startswith("rebound")]
     assert "PYTEST_VERSION" in os.environ
     assert "PYTEST_VERSION" not in seen["variables"]
     assert int(seen["rights"], 16) == 0
+
+
+def test_a_program_has_what_servers_need_and_changes_no_version(model: Model) -> None:
+    program = """
+        import pathlib, resource, socket
+        for path in ["serve.py", "/opt/venv/pyvenv.cfg"]:
+            assert not pathlib.Path(path).read_text().endswith("changed"), path
+            open(path, "a").write("changed")
+        os.chown("serve.py", 33, 33), os.setgroups([33]), os.setgid(33), os.setuid(33)
+        socket.socket(socket.AF_NETLINK, socket.SOCK_RAW).bind((0, 0))
+        found = [socket.gethostbyname(socket.gethostname()), os.umask(0), resource.getrlimit(resource.RLIMIT_CORE)]
+        serve(lambda photo: found)
+    """
+    # The trials on this machine and on the worker have changed the files before.
+    model.write(program, "port = 80").push()
+    assert model.read([b"x"])[0]["output"] == ["127.0.0.1", 0o022, [0, 0]]
+    model.write(program.rstrip() + "  # Another version with the same layers.", "port = 80").push()
 
 
 def test_only_admins_push_and_a_version_may_be_for_one_environment(model: Model) -> None:
@@ -207,30 +218,3 @@ def test_a_folder_with_a_link_that_leads_outside_is_refused(model: Model, tmp_pa
     (model.write("").folder / "weights").symlink_to(tmp_path / "key")
     refused = model.try_push()
     assert (refused.returncode, "leads outside" in refused.stderr) == (2, True)
-
-
-def test_an_image_runs_with_its_layers_variables_and_folder(model: Model, tmp_path: Path) -> None:
-    base = with_libraries(Path("/bin/sh"))
-    script = b"""echo "{\\"files\\": \\"$(echo *)\\", \\"greeting\\": \\"$GREETING $1\\"}" """
-    layers = [archive({**base, "app/old": b""}), archive({"app/.wh.old": b"", "app/read": script})]
-    config = {"Entrypoint": ["sh", "read"], "Cmd": ["world"], "Env": ["GREETING=hello"], "WorkingDir": "/app"}
-    (model.folder / "manifest.toml").write_text(f'format = 1\nname = "{model.name}"\nkind = "command"\n[command]\n')
-    model.push("--image", saved_image(tmp_path / "image.tar", layers, config))
-    assert model.read([b"x"])[0]["output"] == {"files": "read", "greeting": "hello world"}
-
-
-@pytest.mark.parametrize(
-    ("entries", "why"),
-    [
-        ({"../outside": b"x"}, "leads outside"),
-        ({"etc": "/tmp", "etc/outside": b"x"}, "leads outside"),
-        ({"huge": 1 << 40}, "at most 32 GiB"),
-    ],
-)
-def test_an_archive_that_leads_outside_or_is_too_large_is_refused(
-    cluster: Cluster, tmp_path: Path, entries: dict[str, bytes | str | int], why: str
-) -> None:
-    image = saved_image(tmp_path / "unfit.tar", [archive(entries)], {})
-    refused = cluster.attempt("recogniser", "push", "--image", image)
-    assert (refused.returncode, why in refused.stderr) == (2, True), refused.stderr
-    assert json.loads(cluster.run("recogniser", "list", "unfit", "-o", "json")) == []

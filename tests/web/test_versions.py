@@ -51,10 +51,10 @@ def test_versions_change_under_load_while_leaders_are_killed(
         kill_leader()
         until("the second is in use", lambda: model.versions()[second]["current_in"], seconds=100)
         assert means() == second
-        third = model.write("import no_such_module").push("--detach")
+        third = model.write("import no_such_module").push("--detach", "--no-local-trial")
         kill_leader()
         until("the third is broken", lambda: model.versions()[third]["state"] == "broken", seconds=100)
-        broken = model.try_push()
+        broken = model.try_push("--no-local-trial")
         assert (broken.returncode, broken.stdout) == (1, "")
         assert "Traceback" in broken.stderr
         assert "No module named 'no_such_module'" in broken.stderr
@@ -162,3 +162,22 @@ def test_versions_and_their_answers_come_back_from_a_backup(
     for job, answer in [(before, b"old12"), (after, b"new12")]:
         (file,) = model.ask("job", "download", job, "--to", tmp_path / "answers")
         assert Path(file["path"]).read_bytes() == answer
+
+
+def test_a_version_that_fits_no_disk_is_not_sent(new_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    cluster = new_cluster(servers=1)
+    model = Model(cluster, tmp_path).write("serve(lambda photo: {})")
+    need("namespaces", subprocess.call(["unshare", "--mount", "true"]) == 0, "run as root")
+    (worker,), data = cluster.workers, cluster.folder / "worker-1"
+    worker.kill()
+    small = f"cp -a {data} {tmp_path}/kept; mount -t tmpfs -o size=30m none {data}; cp -a {tmp_path}/kept/. {data}"
+    worker.command = ["unshare", "--mount", "sh", "-ec", f'{small}; exec "$@"', "sh", *worker.command]
+    (before,) = model.ask("worker", "list")
+    worker.start()
+    until("it joins again", lambda: any(now["worker"] != before["worker"] for now in model.ask("worker", "list")))
+    refused = model.try_push()
+    assert refused.returncode == 2 and "of a worker's disk, and the largest has 29." in refused.stderr, refused.stderr
+    assert not (cluster.servers[0].data / "files/_recognisers").exists()
+    cluster.add_worker()
+    model.push("--detach")
+    assert (cluster.servers[0].data / "files/_recognisers").exists()

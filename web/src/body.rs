@@ -13,6 +13,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, Version, header};
+use rebound_proto::limits::time_for_upload;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -20,8 +21,8 @@ use crate::Problem;
 
 /// Longest pause within a body.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Longest time for a whole body.
-const TIME_MAX: Duration = Duration::from_secs(600);
+/// A body may take this long at any speed.
+const FREE_TIME: Duration = Duration::from_secs(600);
 /// How much of a refused body is read and thrown away, in bytes.
 const DISCARD_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// For how long a refused body is read.
@@ -47,7 +48,7 @@ where
     let was_slow = Arc::new(AtomicBool::new(false));
     let incoming = Incoming {
         chunks: Some(body.into_data_stream()),
-        end: Instant::now() + TIME_MAX,
+        end: Instant::now() + FREE_TIME,
         was_slow: was_slow.clone(),
         discards,
     };
@@ -58,8 +59,8 @@ where
 
     let was_slow = was_slow.load(Ordering::Relaxed);
     if was_slow {
-        let (pause, all) = (PAUSE_MAX.as_secs(), TIME_MAX.as_secs());
-        let why = format!("the body paused for {pause} s or took {all} s; send it again");
+        let pause = PAUSE_MAX.as_secs();
+        let why = format!("the body paused for {pause} s or came too slowly; send it again");
         response = Problem::new(StatusCode::REQUEST_TIMEOUT, why).into_response();
     }
     if is_http1 && !response.status().is_success() && (was_slow || !discards) {
@@ -73,6 +74,7 @@ where
 struct Incoming {
     /// `None` after the end or an error.
     chunks: Option<BodyDataStream>,
+    /// Moves on with each chunk.
     end: Instant,
     was_slow: Arc<AtomicBool>,
     /// Whether the rest is read if the route drops the body. Otherwise the connection is reset, and a client that is
@@ -88,8 +90,9 @@ impl Incoming {
             self.was_slow.store(true, Ordering::Relaxed);
             Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::TimedOut))))
         });
-        if !matches!(next, Some(Ok(_))) {
-            self.chunks = None;
+        match &next {
+            Some(Ok(chunk)) => self.end += time_for_upload(chunk.len()),
+            _ => self.chunks = None,
         }
         next
     }

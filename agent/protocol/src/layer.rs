@@ -20,6 +20,11 @@ pub const PART_BYTES: usize = 16 << 20;
 /// Greatest length of all archives of a version together, in bytes.
 pub const MAX_VERSION_BYTES: u64 = 32 << 30;
 
+/// The free bytes that a worker's disk must have for layers of this size. Up to 1 GiB is for photos and results.
+pub fn room_for(bytes: u64) -> u64 {
+    bytes + bytes.min(1 << 30)
+}
+
 /// Maximum number of files, folders and links in one layer.
 pub const MAX_ENTRIES: u64 = 1_000_000;
 
@@ -54,7 +59,7 @@ pub fn check(archive: impl Read, max_bytes: u64) -> Result<(), LayerError> {
     walk(archive, max_bytes, Target::Root, |_, _, _| Ok(()))
 }
 
-/// Unpacks an archive into an empty folder. Leaves out devices and pipes. Files are read-only and keep their times.
+/// Unpacks an archive into an empty folder. Leaves out devices and pipes. Files keep their times.
 pub fn unpack(archive: impl Read, max_bytes: u64, purpose: Target, into: &Path) -> Result<(), LayerError> {
     let mut made = PathBuf::new();
     walk(archive, max_bytes, purpose, |entry, path, target| {
@@ -85,7 +90,8 @@ pub fn unpack(archive: impl Read, max_bytes: u64, purpose: Target, into: &Path) 
 
 fn write(entry: &mut Entry<impl Read>, path: &Path) -> io::Result<()> {
     let (mode, modified) = (entry.header().mode()?, entry.header().mtime()?);
-    let mode = if mode & 0o111 == 0 { 0o400 } else { 0o500 };
+    // A program may change a file. It then gets a copy in its writable layer.
+    let mode = if mode & 0o111 == 0 { 0o600 } else { 0o700 };
     let file: File = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -172,9 +178,11 @@ fn walk<R: Read>(
     Ok(())
 }
 
-/// The path without `.`; `None` if it is absolute or has `..`.
+/// The path without `.` and without a first slash, which Kaniko and Nix write. `None` if it has `..`.
 fn relative(path: &Path) -> Option<PathBuf> {
-    let parts = path.components().filter(|part| *part != Component::CurDir);
+    let parts = path
+        .components()
+        .filter(|part| !matches!(part, Component::CurDir | Component::RootDir));
     parts
         .map(|part| matches!(part, Component::Normal(_)).then_some(part))
         .collect()
@@ -188,8 +196,10 @@ pub fn merge(layer: &Path, onto: &Path) -> io::Result<()> {
         remove(onto)?;
         DirBuilder::new().mode(0o700).create(onto)?;
     }
-    for entry in fs::read_dir(layer)? {
-        let entry = entry?;
+    // A whiteout hides only what lower layers have, so those come first.
+    let mut entries = fs::read_dir(layer)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_cached_key(|entry| !entry.file_name().as_bytes().starts_with(WHITEOUT));
+    for entry in entries {
         let name = entry.file_name();
         let to = onto.join(&name);
         match name.as_bytes().strip_prefix(WHITEOUT) {
@@ -207,7 +217,7 @@ pub fn merge(layer: &Path, onto: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
         Ok(meta) if meta.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),

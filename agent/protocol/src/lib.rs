@@ -5,10 +5,14 @@
 //! - [`frame`]: requests and replies on the process's stdin and stdout
 //! - [`gallery`]: the descriptors of the pictures with which a recogniser compares packs
 //! - [`layer`]: the archives in which a pushed version travels
+//! - [`version`]: the folders of an unpacked version
+//! - [`process`]: drives a recogniser's process from blocking code
 //! - [`usage`]: the processor time and memory that a process has used
 
 pub mod frame;
 pub mod gallery;
 pub mod layer;
 pub mod manifest;
+pub mod process;
 pub mod usage;
+pub mod version;

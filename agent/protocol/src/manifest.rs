@@ -184,6 +184,8 @@ struct Document {
     server: Option<ServerSettings>,
     #[serde(default)]
     secrets: Vec<String>,
+    #[serde(default)]
+    system: Vec<String>,
     package: Option<Package>,
 }
 
@@ -223,6 +225,8 @@ pub struct Manifest {
     pub settings: Settings,
     /// The names of the secrets that its program gets.
     pub secrets: Vec<String>,
+    /// The packages of conda-forge that `push` adds to its file system.
+    pub system: Vec<String>,
     /// Set if it is a pushed version.
     pub package: Option<Package>,
     dir: PathBuf,
@@ -251,7 +255,8 @@ impl Manifest {
                 .span()
                 .map_or(0, |span| text[..span.start].matches('\n').count() + 1);
             let problem = error.message().trim_end().replace('\n', " ");
-            let fix = if problem.starts_with("unknown field `secrets`") {
+            let is_misplaced = |field: &&str| problem.starts_with(&format!("unknown field `{field}`"));
+            let fix = if ["secrets", "system"].iter().any(is_misplaced) {
                 "move that line above the first section"
             } else {
                 "correct that line"
@@ -267,6 +272,7 @@ impl Manifest {
             files: document.files,
             settings,
             secrets: document.secrets,
+            system: document.system,
             package: document.package,
             dir: dir.into(),
             digest: Sha256::digest(bytes).into(),

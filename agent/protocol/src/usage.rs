@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use procfs_core::process::{Io, Stat, Status};
+use procfs_core::process::{Io, SmapsRollup, Stat, Status};
 use procfs_core::{CpuInfo, ExplicitSystemInfo, FromRead as _, FromReadSI as _, KernelStats};
 
 /// Linux reports processor time in hundredths of a second, on x86-64 and on Arm.
@@ -88,6 +88,25 @@ impl Total {
             memory_mib: (own + files) >> 20,
         }
     }
+}
+
+/// The memory that the descendants of a process hold now, in bytes. Pages that they share count once. It is at least the
+/// peak of each of them, so that a short peak between two calls counts too.
+pub fn memory_below(process: u32) -> u64 {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let stats = Vec::from_iter(entries.filter_map(|entry| Stat::from_file(entry.path().join("stat")).ok()));
+    let (mut parents, mut sum, mut peak) = (vec![process], 0, 0);
+    while let Some(parent) = parents.pop() {
+        for child in stats.iter().filter(|stat| stat.ppid as u32 == parent) {
+            let child = child.pid as u32;
+            let rollup = SmapsRollup::from_file(format!("/proc/{child}/smaps_rollup"));
+            let maps = rollup.iter().flat_map(|rollup| &rollup.memory_map_rollup);
+            sum += maps.filter_map(|map| map.extension.map.get("Pss")).sum::<u64>();
+            peak = peak.max(Usage::of(child).map_or(0, |usage| usage.peak_rss));
+            parents.push(child);
+        }
+    }
+    sum.max(peak)
 }
 
 fn ticks(count: u64) -> Duration {

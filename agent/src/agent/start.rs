@@ -33,7 +33,7 @@ use crate::recognise::tree::kill_marked;
 use crate::results::ResultCopier;
 use crate::runner::{ProbeError, Runner, RunnerConfig};
 use crate::spool::SpoolError;
-use crate::versions::Versions;
+use crate::versions::{Versions, free_bytes};
 
 /// Children start from the running executable, even if an upgrade has replaced the file on disk.
 const PROGRAM: &str = "/proc/self/exe";
@@ -201,7 +201,7 @@ pub(super) fn open_versions(config: &Config, runner: &Runner) -> Result<Versions
 }
 
 /// What this machine offers to pushed versions.
-pub(super) async fn platform() -> v1::Platform {
+pub(super) async fn platform(config: &Config) -> v1::Platform {
     let mut check = tokio::process::Command::new(PROGRAM);
     let checked = check.arg0("rebound-agent").arg("check-sandbox").output().await;
     let why = match checked {
@@ -215,6 +215,9 @@ pub(super) async fn platform() -> v1::Platform {
             "this worker has no sandbox, so it gets no photos of pushed programs"
         );
     }
+    // The versions of an earlier agent are not used again.
+    let folder = config.data_dir.join(VERSION_FOLDER);
+    let room = data_dir::empty(&folder).and_then(|()| free_bytes(&folder));
     let arch = match Arch::OURS {
         Arch::X86 => v1::Arch::X8664,
         Arch::Arm => v1::Arch::Arm64,
@@ -222,6 +225,7 @@ pub(super) async fn platform() -> v1::Platform {
     v1::Platform {
         arch: arch.into(),
         sandbox: why.is_none(),
+        disk_mib: room.map_or(0, |bytes| u32::try_from(bytes >> 20).unwrap_or(u32::MAX)),
     }
 }
 

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use rand::Rng;
 use rebound_alarms::Alarms;
+use rebound_progress::Progress;
 use rebound_proto::v1::Cause;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::FETCH_TIMEOUT;
 use super::fault::{Fault, Outlook};
@@ -130,7 +131,10 @@ impl Sources {
     async fn try_once(&self, uri: &str, asked: SpaceRequest) -> Result<Download, Fault> {
         // Waiting for disk space has no time limit: the space is freed by recognisers that finish other photos.
         let room = self.web.space.wait(asked).await?;
-        let loaded = timeout(FETCH_TIMEOUT, self.web.download(uri, room)).await;
+        let progress = Progress::default();
+        let loaded = progress
+            .watch(FETCH_TIMEOUT, self.web.download(uri, room, &progress))
+            .await;
         loaded.unwrap_or_else(|_| Err(unanswered(uri)))
     }
 

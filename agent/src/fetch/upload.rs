@@ -8,15 +8,16 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use rebound_progress::{Progress, Silence};
 use rebound_proto::v1::Cause;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 use tracing::warn;
 
 use super::signed::SignedUrls;
 use super::web::{Download, Space, SpaceRequest, redacted};
 use crate::machine::Failure;
-use crate::remote::{PHOTO_TIMEOUT, Remote, save};
+use crate::remote::{FILE_SILENCE, Remote, save};
 
 /// How long photos come through a server after S3 has failed, or has turned out not to hold the store. A worker without
 /// a way to S3 then waits for it only this rarely.
@@ -60,9 +61,18 @@ impl Uploads {
             signed => signed?,
         };
         if !signed.url.is_empty() {
-            let load = async { save(self.s3.get(&signed.url, signed.headers).await?, to, max_bytes).await };
-            let late = |_| Err(Status::deadline_exceeded("it took too long"));
-            match timeout(PHOTO_TIMEOUT, load).await.unwrap_or_else(late) {
+            let progress = Progress::default();
+            let load = async {
+                save(
+                    self.s3.get(&signed.url, signed.headers).await?,
+                    to,
+                    max_bytes,
+                    &progress,
+                )
+                .await
+            };
+            let late = |silence: Silence| Err(Status::deadline_exceeded(silence.to_string()));
+            match progress.watch(FILE_SILENCE, load).await.unwrap_or_else(late) {
                 Ok((bytes, digest)) if digest == signed.digest => return Ok(bytes),
                 Err(why) if !matches!(why.code(), Code::NotFound | Code::OutOfRange) => {
                     warn!(

@@ -18,6 +18,7 @@ use percent_encoding::percent_decode_str;
 use rebound_aws::allowlist::{self, Refusal};
 use rebound_aws::s3::{self, Buckets};
 use rebound_aws::{Proxy, chain};
+use rebound_progress::Progress;
 use rebound_proto::v1::Cause;
 use reqwest::{Client, NoProxy, RequestBuilder, Response, StatusCode, Url, redirect};
 use tempfile::TempDir;
@@ -208,8 +209,13 @@ impl Downloader {
         })
     }
 
-    /// Downloads one photo into the disk space reserved for it. The caller must apply a timeout.
-    pub async fn download(&self, uri: &str, mut room: OwnedSemaphorePermit) -> Result<Download, Fault> {
+    /// Downloads one photo into the disk space reserved for it. The caller must watch its progress.
+    pub async fn download(
+        &self,
+        uri: &str,
+        mut room: OwnedSemaphorePermit,
+        progress: &Progress,
+    ) -> Result<Download, Fault> {
         let mut response = self.get(uri).await?;
         if let Some(bytes) = response.content_length() {
             self.check_size(uri, bytes)?;
@@ -223,6 +229,7 @@ impl Downloader {
         let mut file = std::fs::File::create_new(download.path()).map_err(disk)?;
         let mut bytes = 0;
         while let Some(piece) = response.chunk().await.map_err(|error| broken(uri, error))? {
+            progress.moved(piece.len());
             bytes += piece.len() as u64;
             self.check_size(uri, bytes)?;
             if let Some(sum) = &mut sum {

@@ -53,7 +53,7 @@ fn web(dir: &Path, allowed: &str, max_photo: u64, max_loaded: u64) -> Downloader
 async fn load(downloader: &Downloader, uri: &str) -> Result<Download, Failure> {
     let room = downloader.space.wait(downloader.space.request()).await?;
     downloader
-        .download(uri, room)
+        .download(uri, room, &Default::default())
         .await
         .map_err(|fault| fault.failure)
 }
@@ -184,7 +184,7 @@ async fn room_is_had_in_the_order_of_asking() {
     let (third, second) = (web.space.wait(third), web.space.wait(second));
     tokio::pin!(third, second);
     let held = web
-        .download(&uri, web.space.wait(first).await.unwrap())
+        .download(&uri, web.space.wait(first).await.unwrap(), &Default::default())
         .await
         .unwrap();
     let early = tokio::time::timeout(Duration::from_millis(50), &mut third).await;

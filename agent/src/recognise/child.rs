@@ -20,6 +20,7 @@ use rebound_agent_protocol::frame::{
 };
 use rebound_agent_protocol::gallery::{GalleryFile, MAX_DESCRIPTOR_BYTES, PictureKind};
 use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, Settings};
+use rebound_agent_protocol::process::LoadError;
 use rebound_jpeg::Upright;
 
 use super::Recogniser;
@@ -28,7 +29,8 @@ use super::command::Command;
 use super::detector::Detector;
 use super::photo::{self, PhotoLimits};
 use super::request::ready;
-use super::server::{self, Fatal};
+use super::sandbox::Network;
+use super::server;
 use super::session;
 use super::shelf::Shelf;
 use super::shelf_text::ShelfText;
@@ -38,7 +40,7 @@ use super::{crop, tree};
 pub const MAX_THREADS: usize = 256;
 
 /// Arguments of the recogniser process.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ChildArgs {
     /// The recogniser's folder.
     pub recogniser: PathBuf,
@@ -48,6 +50,15 @@ pub struct ChildArgs {
     pub gpus: Vec<i32>,
     /// The folder in which the process makes its temporary folder.
     pub scratch: PathBuf,
+    /// Set for a first load, on the machine of who pushes: the folder that gets the files which the program adds.
+    pub downloads: Option<PathBuf>,
+}
+
+impl ChildArgs {
+    /// The network that a program in a sandbox gets.
+    pub fn network(&self) -> Network {
+        self.downloads.as_ref().map_or(Network::Own, |_| Network::Machine)
+    }
 }
 
 /// Runs the recogniser process until it ends. Its stdout carries only messages to the agent (see [`frame`]).
@@ -65,7 +76,7 @@ pub fn child_main(args: &ChildArgs) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let Err(Fatal { message, log }) = run(args, &mut output) else {
+    let Err(LoadError { message, log }) = run(args, &mut output) else {
         return ExitCode::SUCCESS;
     };
     eprintln!("rebound-agent recognise: {message}");
@@ -75,7 +86,7 @@ pub fn child_main(args: &ChildArgs) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn run(args: &ChildArgs, output: &mut File) -> Result<(), Fatal> {
+fn run(args: &ChildArgs, output: &mut File) -> Result<(), LoadError> {
     if !(1..=MAX_THREADS).contains(&args.threads) {
         return Err(format!("--threads {}: give 1 to {MAX_THREADS}", args.threads).into());
     }

@@ -19,6 +19,7 @@ use rebound_agent_protocol::frame::{
     FAILURE_LOG_BYTES, Failure, FailureCause, MAX_RESULT_BYTES, Reply, Request, SUCCESS_LOG_BYTES,
 };
 use rebound_agent_protocol::manifest::{CommandSettings, Manifest};
+use rebound_agent_protocol::version::remove_all;
 use serde_json::Value;
 
 use super::launch::{Program, Stdout, describe};
@@ -139,10 +140,15 @@ impl Command {
         if !self.setting.is_sandbox() {
             return Ok((photo.to_owned(), None));
         }
+        // What the program has written there must not reach the next photo.
+        for entry in self.setting.temporary.read_dir()? {
+            let path = entry?.path();
+            std::fs::remove_file(&path).or_else(|_| remove_all(&path))?;
+        }
         let folder = tempfile::tempdir_in(&self.setting.temporary)?;
         let [own, name] = [folder.path(), photo].map(|path| path.file_name().unwrap_or_default());
         std::fs::copy(photo, folder.path().join(name))?;
-        Ok((Path::new(sandbox::TEMPORARY).join(own).join(name), Some(folder)))
+        Ok((Path::new(sandbox::PHOTOS).join(own).join(name), Some(folder)))
     }
 
     fn start(&self, request: &Request, photo: &Path) -> io::Result<Program> {

@@ -1,7 +1,14 @@
 //! Runs the program of a pushed version with bubblewrap. Start with [`Sandbox`].
 //!
-//! The program sees its version's files, a temporary folder, and no other process. Its network has only a loopback
-//! interface. The recogniser's process [enters that network](enter_network) itself, so it can reach a server there.
+//! The program sees its version's files under a writable layer, and no other process. Its network has only a loopback
+//! interface. The recogniser's process [enters that network](enter) itself, so it can reach a server there.
+//!
+//! The sandbox sets every limit itself. So a program finds the same world under the workers' unit as on a laptop.
+
+mod filter;
+mod namespaces;
+mod root;
+mod user;
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -11,22 +18,27 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rebound_agent_protocol::manifest::Package;
+use rebound_agent_protocol::manifest::{Package, Target};
+use rebound_agent_protocol::version::{FOLDER, Folders};
 
-/// Where the program finds its recogniser's folder. SageMaker puts a model there too.
-pub const FOLDER: &str = "/opt/ml/model";
+use super::ChildArgs;
+pub use namespaces::{Network, enter};
+use root::Root;
+use user::User;
 
-/// The program's temporary folder and home.
-pub const TEMPORARY: &str = "/tmp";
+/// Where a command finds its photo.
+pub const PHOTOS: &str = "/run/photos";
 
-/// The folder with a version's own file system. It lies beside the recogniser's folder.
-pub const ROOT: &str = "root";
+/// Where the program finds the libraries and tools of NVIDIA's driver, which must be those of the machine.
+const DRIVER: &str = "/run/nvidia";
 
-/// Where the program finds the libraries of NVIDIA's driver, which must be those of the machine.
-pub const DRIVER: &str = "/run/nvidia";
+/// Libraries look there for the processors and their caches.
+const PROCESSORS: &str = "/sys/devices/system";
 
-/// The id of the user and the group that the program seems to have.
-const NOBODY: u32 = 65534;
+/// Where a first load finds the certificates that this machine trusts.
+const CERTIFICATES: &str = "/run/certificates.pem";
+
+const HOST_NAME: &str = "rebound";
 
 /// What a version without a file system of its own sees of the machine's.
 const SYSTEM: [&str; 8] = [
@@ -40,47 +52,72 @@ const SYSTEM: [&str; 8] = [
     "/etc/localtime",
 ];
 
-/// Names at the top of a version's file system that the sandbox fills itself.
-const OURS: [&str; 5] = ["dev", "proc", "run", "sys", "tmp"];
-
 /// How bubblewrap must be called for one version.
 pub struct Sandbox {
     /// The program `bwrap`.
     pub program: PathBuf,
+    /// The variables that follow from the version, its user, and the machine.
+    pub variables: BTreeMap<String, String>,
     arguments: Vec<OsString>,
+    root: Root,
 }
 
 impl Sandbox {
-    /// `folder` is the recogniser's, and `temporary` becomes the program's `/tmp`. Call [`enter_network`] first.
-    pub fn new(package: &Package, folder: &Path, temporary: &Path, has_gpu: bool) -> io::Result<Sandbox> {
+    /// `scratch` is a folder for this sandbox alone, and `photos` becomes [`PHOTOS`]. Call [`enter`] first.
+    pub fn new(package: &Package, args: &ChildArgs, scratch: &Path, photos: &Path) -> io::Result<Sandbox> {
+        namespaces::set_limits()?;
+        let recogniser = std::path::absolute(&args.recogniser)?;
+        let version = Folders::around(&recogniser);
+        let version =
+            version.ok_or_else(|| io::Error::other("only a pushed version has a section [package]"))?;
+        let root = Root::new(version, scratch, args.downloads.clone())?;
+        let user = User::find(
+            package.user.as_deref(),
+            &root.read("/etc/passwd"),
+            &root.read("/etc/group"),
+        )?;
+        let workdir = package
+            .workdir
+            .clone()
+            .unwrap_or_else(|| Path::new("/").join(FOLDER));
+        root.add_file("/etc/passwd", user.passwd.as_bytes())?;
+        root.add_file("/etc/group", user.group.as_bytes())?;
+        root.add_file("/etc/hostname", format!("{HOST_NAME}\n").as_bytes())?;
+        let needed = [Path::new("/tmp"), Path::new(&user.home), &workdir];
+        for folder in needed
+            .into_iter()
+            .chain(package.volumes.iter().map(PathBuf::as_path))
+        {
+            root.add_missing_folder(folder)?;
+        }
         let beside = std::env::current_exe()?.with_file_name("libexec/bwrap");
-        let program = if beside.is_file() { beside } else { "bwrap".into() };
-        let flags = "--unshare-user --unshare-pid --unshare-ipc --die-with-parent --new-session \
-                     --cap-drop ALL --proc /proc --dev /dev --tmpfs /run";
+        let flags = format!(
+            "--unshare-user --unshare-pid --unshare-ipc --unshare-uts --hostname {HOST_NAME} --uid {} --gid {} \
+             --die-with-parent --new-session --cap-drop ALL",
+            user.uid, user.gid
+        );
         let mut sandbox = Sandbox {
-            program,
-            arguments: Vec::new(),
+            program: if beside.is_file() { beside } else { "bwrap".into() },
+            variables: variables(package, &user),
+            arguments: flags.split(' ').map(OsString::from).collect(),
+            root,
         };
-        if package.has_root() {
-            sandbox.show_root(&folder.with_file_name(ROOT))?;
-        } else {
-            for path in SYSTEM {
-                sandbox.add("--ro-bind-try", [path, path]);
-            }
+        sandbox.add("--bind", [&*sandbox.root.merged(), Path::new("/")]);
+        sandbox.mount("--proc", None, "/proc")?;
+        // If the agent runs as root, the program could otherwise change the machine's settings.
+        sandbox.add("--ro-bind", ["/proc/sys"; 2]);
+        sandbox.mount("--dev", None, "/dev")?;
+        sandbox.mount("--bind", Some(photos), PHOTOS)?;
+        let system = if args.gpus.is_empty() { PROCESSORS } else { "/sys" };
+        let borrowed = SYSTEM.into_iter().filter(|_| !package.has_root());
+        for path in borrowed.chain([system]).filter(|path| Path::new(path).exists()) {
+            sandbox.mount("--ro-bind", Some(path.as_ref()), path)?;
         }
-        sandbox.arguments.extend(flags.split(' ').map(OsString::from));
-        sandbox.add("--bind", [temporary, TEMPORARY.as_ref()]);
-        // An image may have its own model there.
-        if !sandbox.arguments.iter().any(|word| word == FOLDER) {
-            sandbox.add("--ro-bind", [folder, FOLDER.as_ref()]);
+        if !args.gpus.is_empty() {
+            sandbox.show_gpus()?;
         }
-        // Libraries look there for the processors' caches, and for GPUs.
-        let system = if has_gpu { "/sys" } else { "/sys/devices/system" };
-        sandbox.add("--ro-bind-try", [system, system]);
-        if has_gpu {
-            sandbox.show_gpus();
-        }
-        sandbox.add("--chdir", [package.workdir.as_deref().unwrap_or(FOLDER.as_ref())]);
+        sandbox.describe_network(args.network())?;
+        sandbox.add("--chdir", [workdir]);
         Ok(sandbox)
     }
 
@@ -90,30 +127,18 @@ impl Sandbox {
             .extend(values.into_iter().map(|value| value.as_ref().to_owned()));
     }
 
-    /// Shows a version's file system, name by name: bubblewrap could add nothing to a read-only root.
-    fn show_root(&mut self, root: &Path) -> io::Result<()> {
-        let mut folders = vec![PathBuf::from("/")];
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(root.join(folder.strip_prefix("/").unwrap_or(&folder)))? {
-                let entry = entry?;
-                let (inside, kind) = (folder.join(entry.file_name()), entry.file_type()?);
-                let leads_to_folder = Path::new(FOLDER).starts_with(&inside) && inside != Path::new(FOLDER);
-                if OURS.iter().any(|name| inside == Path::new("/").join(name)) {
-                    continue;
-                }
-                // Bubblewrap would follow a link on this machine, so it never gets one as a source or on a way.
-                match (leads_to_folder, kind.is_dir()) {
-                    (true, true) => folders.push(inside),
-                    (true, false) => {}
-                    _ if kind.is_symlink() => self.add("--symlink", [fs::read_link(entry.path())?, inside]),
-                    _ => self.add("--ro-bind", [entry.path(), inside]),
-                }
-            }
+    /// Makes the mount point first. Bubblewrap would follow a link of the version there, and write into the layer.
+    fn mount(&mut self, flag: &str, source: Option<&Path>, at: &str) -> io::Result<()> {
+        if source.is_some_and(Path::is_file) {
+            self.root.add_file(at, &[])?;
+        } else {
+            self.root.add_folder(at)?;
         }
+        self.add(flag, source.into_iter().chain([Path::new(at)]));
         Ok(())
     }
 
-    fn show_gpus(&mut self) {
+    fn show_gpus(&mut self) -> io::Result<()> {
         let named = |folder: &str, prefixes: &'static [&str]| {
             let entries = fs::read_dir(folder).into_iter().flatten().flatten();
             entries.filter(move |entry| {
@@ -126,85 +151,157 @@ impl Sandbox {
         for device in named("/dev", &["nvidia"]) {
             self.add("--dev-bind", [device.path(), device.path()]);
         }
+        self.mount("--tmpfs", None, DRIVER)?;
         let folders = [
             "/usr/lib64",
             "/usr/lib/x86_64-linux-gnu",
             "/usr/lib/aarch64-linux-gnu",
         ];
-        for library in folders
+        let libraries = folders
             .into_iter()
-            .flat_map(|folder| named(folder, &["libcuda.so", "libnvidia-"]))
-        {
+            .flat_map(|folder| named(folder, &["libcuda.so", "libnvidia-", "libnvcuvid.so"]));
+        // Some servers count the GPUs with nvidia-smi.
+        for file in libraries.chain(named("/usr/bin", &["nvidia-smi"])) {
             self.add(
                 "--ro-bind-try",
-                [library.path(), Path::new(DRIVER).join(library.file_name())],
+                [file.path(), Path::new(DRIVER).join(file.file_name())],
             );
         }
+        // `torch.compile` would ask ldconfig, which a version may lack.
+        self.variables.insert("TRITON_LIBCUDA_PATH".into(), DRIVER.into());
+        for name in ["LD_LIBRARY_PATH", "PATH"] {
+            let folders = self.variables.entry(name.into());
+            folders
+                .and_modify(|folders| *folders += &format!(":{DRIVER}"))
+                .or_insert(DRIVER.into());
+        }
+        Ok(())
     }
 
-    /// A file in memory with bubblewrap's options, for `--args`. The next program inherits it.
+    fn describe_network(&mut self, network: Network) -> io::Result<()> {
+        let mut hosts =
+            format!("127.0.0.1 localhost\n::1 ip6-localhost\n127.0.0.1 {HOST_NAME}\n").into_bytes();
+        let mut resolver = Vec::new();
+        match network {
+            // Hugging Face's libraries would try their hub for half a minute before they use their cache.
+            Network::Own => drop(
+                self.variables
+                    .entry("HF_HUB_OFFLINE".into())
+                    .or_insert("1".into()),
+            ),
+            Network::Machine => {
+                hosts.extend(fs::read("/etc/hosts").unwrap_or_default());
+                resolver = fs::read("/etc/resolv.conf").unwrap_or_default();
+                let names = ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"];
+                let usual = [
+                    "/etc/ssl/certs/ca-certificates.crt",
+                    "/etc/pki/tls/certs/ca-bundle.crt",
+                ];
+                let files = names.into_iter().filter_map(std::env::var_os);
+                if let Some(trusted) = files
+                    .chain(usual.map(OsString::from))
+                    .find_map(|file| fs::read(file).ok())
+                {
+                    self.root.add_file(CERTIFICATES, &trusted)?;
+                    self.variables
+                        .extend(names.map(|name| (name.into(), CERTIFICATES.into())));
+                }
+            }
+        }
+        self.root.add_file("/etc/hosts", &hosts)?;
+        self.root.add_file("/etc/resolv.conf", &resolver)
+    }
+
+    /// The size of what the program has written.
+    pub fn written_bytes(&self) -> u64 {
+        self.root.written_bytes()
+    }
+
+    /// Prepares one start of the program, with an empty writable layer. Returns two files in memory, which the next
+    /// program inherits: bubblewrap's options, for `--args`, and the filter that they name.
     ///
-    /// The environment goes this way too. A command line would show secrets to all users. And a variable such as
+    /// The environment is among the options. A command line would show secrets to all users. And a variable such as
     /// `LD_PRELOAD` must not apply to bubblewrap itself.
-    pub fn options(&self, environment: &BTreeMap<OsString, OsString>) -> io::Result<File> {
+    pub fn prepare(&self, environment: &BTreeMap<OsString, OsString>) -> io::Result<[File; 2]> {
+        self.root.renew()?;
+        let filter = in_memory(&filter::program())?;
+        let descriptor = filter.as_raw_fd().to_string();
         let variables = environment
             .iter()
             .flat_map(|(name, value)| [OsStr::new("--setenv"), name, value]);
+        let words = self.arguments.iter().map(OsString::as_os_str).chain(variables);
         let mut bytes = Vec::new();
-        for word in self.arguments.iter().map(OsString::as_os_str).chain(variables) {
+        for word in words.chain(["--seccomp", &descriptor].map(OsStr::new)) {
             // A zero byte would begin another option.
             bytes.extend(std::ffi::CString::new(word.as_bytes())?.as_bytes_with_nul());
         }
-        // SAFETY: the name ends with a zero byte.
-        let mut file = File::from(owned(unsafe { libc::memfd_create(c"options".as_ptr(), 0) })?);
-        file.write_all(&bytes)?;
-        file.rewind()?;
-        Ok(file)
+        Ok([in_memory(&bytes)?, filter])
     }
 }
 
-/// Moves this process into a new network that has only a loopback interface. The process must have one thread. It
-/// loses the special rights that it had, also if it belongs to root.
-pub fn enter_network() -> io::Result<()> {
-    // SAFETY: the calls touch no memory of this process.
-    let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
-    // SAFETY: as above.
-    succeeds(unsafe { libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET) })?;
-    fs::write("/proc/self/setgroups", "deny")?;
-    fs::write("/proc/self/uid_map", format!("{NOBODY} {user} 1"))?;
-    fs::write("/proc/self/gid_map", format!("{NOBODY} {group} 1"))?;
-    // SAFETY: all-zero bytes are a valid request, and the kernel only reads it.
-    unsafe {
-        let socket = owned(libc::socket(
-            libc::AF_INET,
-            libc::SOCK_DGRAM | libc::SOCK_CLOEXEC,
-            0,
-        ))?;
-        let mut request: libc::ifreq = std::mem::zeroed();
-        request.ifr_name[..2].copy_from_slice(&[b'l' as libc::c_char, b'o' as libc::c_char]);
-        request.ifr_ifru.ifru_flags = libc::IFF_UP as libc::c_short;
-        succeeds(libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS, &request))
-    }
+fn variables(package: &Package, user: &User) -> BTreeMap<String, String> {
+    let usual = [
+        (
+            "PATH",
+            "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        ),
+        ("HOME", &user.home),
+        ("USER", &user.name),
+        ("HOSTNAME", HOST_NAME),
+        ("LANG", "C.UTF-8"),
+        ("TMPDIR", "/tmp"),
+    ];
+    let usual = usual.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    usual.into_iter().chain(package.env.clone()).collect()
 }
 
 /// Runs `true` in a sandbox. The error says why that does not work on this machine.
 pub fn try_out() -> Result<(), String> {
-    enter_network().map_err(|error| format!("this process may not make namespaces: {error}"))?;
-    let tried = || {
-        let sandbox = Sandbox::new(&Package::default(), "/usr".as_ref(), "/usr".as_ref(), false)?;
-        let options = sandbox.options(&BTreeMap::new())?;
-        let mut command = std::process::Command::new(&sandbox.program);
-        command
-            .args(["--args", &options.as_raw_fd().to_string(), "true"])
-            .output()
+    let is_restricted = fs::read("/proc/sys/kernel/apparmor_restrict_unprivileged_userns");
+    run_true().map_err(|why| match is_restricted.as_deref() {
+        Ok(b"1\n") => format!("{why}; AppArmor needs a profile for it, see \"Pushed code\" in SECURITY.md"),
+        _ => why,
+    })
+}
+
+fn run_true() -> Result<(), String> {
+    enter(Network::Own).map_err(|error| format!("this process may not make namespaces: {error}"))?;
+    let scratch = tempfile::tempdir().map_err(|error| format!("no temporary folder: {error}"))?;
+    let version = Folders(scratch.path());
+    let args = ChildArgs {
+        recogniser: version.recogniser(),
+        ..ChildArgs::default()
     };
-    match tried() {
+    let prepare = || {
+        version.fill(&[], &[])?;
+        let sandbox = Sandbox::new(
+            &Package::default(),
+            &args,
+            scratch.path(),
+            &version.tree(Target::Folder),
+        )?;
+        io::Result::Ok((sandbox.prepare(&BTreeMap::new())?, sandbox))
+    };
+    let (files, sandbox) = prepare().map_err(|error| error.to_string())?;
+    let mut command = std::process::Command::new(&sandbox.program);
+    match command
+        .args(["--args", &files[0].as_raw_fd().to_string(), "true"])
+        .output()
+    {
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
         Err(error) => Err(format!(
             "bwrap cannot be started: {error}; install the package bubblewrap"
         )),
     }
+}
+
+fn in_memory(bytes: &[u8]) -> io::Result<File> {
+    // SAFETY: the name ends with a zero byte.
+    let mut file = File::from(owned(unsafe { libc::memfd_create(c"sandbox".as_ptr(), 0) })?);
+    file.write_all(bytes)?;
+    file.rewind()?;
+    Ok(file)
 }
 
 fn succeeds(returned: libc::c_int) -> io::Result<()> {
@@ -220,3 +317,6 @@ fn owned(returned: libc::c_int) -> io::Result<OwnedFd> {
     // SAFETY: the descriptor is new, and nothing else owns it.
     succeeds(returned).map(|()| unsafe { OwnedFd::from_raw_fd(returned) })
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,6 +4,7 @@
 //! program ends or hangs, this process does not start it again. It answers all further requests with
 //! [`FailureCause::Released`], and the agent starts another process.
 
+mod cog;
 mod exchange;
 mod process;
 
@@ -18,11 +19,13 @@ use rebound_agent_protocol::frame::{
     SUCCESS_LOG_BYTES,
 };
 use rebound_agent_protocol::manifest::{Manifest, ServerSettings};
+use rebound_agent_protocol::process::LoadError;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::ChildArgs;
 use super::request::{ready, time_limit};
+use super::sandbox::Network;
 use super::setting::Setting;
 use exchange::{Answer, Client, ExchangeError, NotReady};
 use process::{End, Process};
@@ -43,6 +46,13 @@ const BUSY_PAUSE: Duration = Duration::from_millis(250);
 /// After a broken connection: how long to wait for the program's end, which would explain it.
 const END_WITHIN: Duration = Duration::from_secs(1);
 
+/// After an answer that names no error: how long the program must be silent, and how often that is awaited at most.
+const TRACEBACK_PAUSE: Duration = Duration::from_millis(250);
+const TRACEBACK_PAUSES_MAX: u32 = 4;
+
+/// A first load that writes less in the time for loading has stopped. A log grows more slowly.
+const DOWNLOAD_STEP_BYTES: u64 = 4 << 20;
+
 /// The port of a pushed server whose manifest and image name none.
 const SAGEMAKER_PORT: u16 = 8080;
 
@@ -52,23 +62,28 @@ pub(super) fn run(
     settings: &ServerSettings,
     args: &ChildArgs,
     output: &mut File,
-) -> Result<(), Fatal> {
+) -> Result<(), LoadError> {
     let (begun, stamp) = (Instant::now(), manifest.stamp());
     manifest.verify_files().map_err(|error| error.to_string())?;
     let setting = Setting::new(manifest, args)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
     runtime.block_on(async {
-        let port = port(manifest, settings).map_err(|error| format!("it gets no port: {error}"))?;
+        let port = port(manifest, settings, args).map_err(|error| format!("it gets no port: {error}"))?;
         let server = Server {
             manifest,
-            client: Client::new(settings, port, &setting)?,
+            client: Client::new(manifest, settings, port, &setting)?,
             process: Process::start(manifest, settings, port, &setting)?,
+        };
+        // A first load may take any time, as long as its downloads grow.
+        let downloaded = || match args.network() {
+            Network::Own => 0,
+            Network::Machine => setting.written_bytes() / DOWNLOAD_STEP_BYTES,
         };
         let mut requests = requests();
         let work = async {
             tokio::select! {
-                loaded = server.load() => loaded?,
+                loaded = server.load(downloaded) => loaded?,
                 _ = requests.recv() => return Ok(()),
             }
             if manifest.stamp() != stamp {
@@ -86,25 +101,17 @@ pub(super) fn run(
     })
 }
 
-/// Why a recogniser does not load.
-pub(super) struct Fatal {
-    pub message: String,
-    /// What its program has printed.
-    pub log: String,
-}
-
-impl From<String> for Fatal {
-    fn from(message: String) -> Fatal {
-        let log = String::new();
-        Fatal { message, log }
-    }
-}
-
-fn port(manifest: &Manifest, settings: &ServerSettings) -> io::Result<u16> {
-    match (settings.port, &manifest.package) {
-        (Some(port), _) => Ok(port),
-        (None, Some(package)) => Ok(package.port.unwrap_or(SAGEMAKER_PORT)),
-        (None, None) => Ok(std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port()),
+fn port(manifest: &Manifest, settings: &ServerSettings, args: &ChildArgs) -> io::Result<u16> {
+    let of_package = manifest
+        .package
+        .as_ref()
+        .map(|package| package.port.unwrap_or(SAGEMAKER_PORT));
+    let try_port = |port| std::net::TcpListener::bind(("127.0.0.1", port))?.local_addr();
+    // In the machine's network, another program may have the port. It must not get the photo.
+    let is_free = |port: &u16| args.network() == Network::Own || try_port(*port).is_ok();
+    match settings.port.or(of_package).filter(is_free) {
+        Some(port) => Ok(port),
+        None => Ok(try_port(0)?.port()),
     }
 }
 
@@ -127,8 +134,8 @@ struct Server<'a> {
 }
 
 impl Server<'_> {
-    /// Waits until the model is loaded.
-    async fn load(&self) -> Result<(), Fatal> {
+    /// Waits until the model is loaded. Its time limit begins anew if `progress` has grown meanwhile.
+    async fn load(&self, progress: impl Fn() -> u64) -> Result<(), LoadError> {
         let (limit, mut last) = (self.manifest.load_timeout(), String::new());
         let is_default = self
             .manifest
@@ -143,6 +150,10 @@ impl Server<'_> {
                     .or_else(|| Some(Instant::now()))
                     .filter(|_| is_unknown);
                 last = why.to_string();
+                if let NotReady::Dead(log) = why {
+                    self.process.note(log.as_bytes());
+                    return false;
+                }
                 if unknown_since.is_some_and(|since| since.elapsed() > UNKNOWN_PATH_FOR) {
                     return false;
                 }
@@ -150,8 +161,17 @@ impl Server<'_> {
             }
             true
         };
+        let waiting = async {
+            let (mut ping, mut before) = (std::pin::pin!(ping), 0);
+            loop {
+                let waited = timeout(limit, &mut ping).await;
+                if waited.is_ok() || std::mem::replace(&mut before, progress()) >= before {
+                    return waited;
+                }
+            }
+        };
         let waited = tokio::select! {
-            waited = timeout(limit, ping) => Ok(waited),
+            waited = waiting => Ok(waited),
             end = self.process.ended() => Err(end),
         };
         let what = match waited {
@@ -161,7 +181,7 @@ impl Server<'_> {
             Err(end) => format!("{end} while it loaded"),
         };
         let printed = self.process.printed();
-        Err(Fatal {
+        Err(LoadError {
             message: printed.summarise(&what, 0),
             log: printed.text(0, FAILURE_LOG_BYTES),
         })
@@ -234,6 +254,17 @@ impl Server<'_> {
             .into())
     }
 
+    /// Waits until the program is silent. Servers such as uvicorn answer first, and print the error afterwards.
+    async fn await_traceback(&self) {
+        for _ in 0..TRACEBACK_PAUSES_MAX {
+            let before = self.process.printed().end();
+            sleep(TRACEBACK_PAUSE).await;
+            if self.process.printed().end() == before {
+                break;
+            }
+        }
+    }
+
     /// Has the server read the photo within its time limit.
     async fn invoke(&self, request: &Request, photo: &bytes::Bytes) -> Result<Answer, Failure> {
         let (limit, mut is_busy) = (time_limit(request, self.manifest), false);
@@ -247,7 +278,12 @@ impl Server<'_> {
                         sleep(BUSY_PAUSE).await;
                     }
                     Err(ExchangeError::Refused { cause, what, body }) => {
-                        self.process.note(&body);
+                        let body = String::from_utf8_lossy(&body);
+                        if body.trim().is_empty() || body.to_lowercase().contains("internal server error") {
+                            self.await_traceback().await;
+                        } else {
+                            self.process.note(body.as_bytes());
+                        }
                         return Err(Failure::new(cause, what));
                     }
                     Err(ExchangeError::Broken { is_deaf, why }) => {

@@ -8,13 +8,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use rebound_agent_protocol::manifest::{Kind, Manifest, SECRET_PREFIX, read_secrets};
+use rebound_agent_protocol::manifest::{Kind, LENT_PREFIX, Manifest, SECRET_PREFIX, read_secrets};
 use tempfile::TempDir;
 
 use super::ChildArgs;
 use super::launch::{Launch, Program, Stdout};
 use super::printed::Secrets;
-use super::sandbox::{self, Sandbox};
+use super::sandbox::{self, Network, Sandbox};
 use super::tree;
 
 /// What an installed server gets of the agent's environment.
@@ -23,27 +23,17 @@ const INHERITED: [&str; 6] = ["HOME", "LANG", "LD_LIBRARY_PATH", "PATH", "TZ", "
 /// The variables from which libraries take their number of threads.
 const THREADS: [&str; 3] = ["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS"];
 
-/// The defaults of a program in a sandbox.
-const IN_SANDBOX: [(&str, &str); 4] = [
-    (
-        "PATH",
-        "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-    ),
-    ("HOME", sandbox::TEMPORARY),
-    ("USER", "nobody"),
-    ("LANG", "C.UTF-8"),
-];
-
 /// All that is the same for each start of a recogniser's program.
 pub(super) struct Setting {
     pub secrets: Secrets,
+    /// Its mounts must go before `scratch` does.
+    sandbox: Option<Sandbox>,
     /// A folder for this process alone.
     pub scratch: TempDir,
-    /// The program's temporary folder, in `scratch`.
+    /// A folder in `scratch`. It is an installed program's temporary folder, and has the photos of one in a sandbox.
     pub temporary: PathBuf,
     environment: BTreeMap<OsString, OsString>,
     folder: PathBuf,
-    sandbox: Option<Sandbox>,
 }
 
 impl Setting {
@@ -55,18 +45,19 @@ impl Setting {
         // The kernel then ends programs before the agent. Without this they only have the usual chance.
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
         if manifest.needs_own_network() {
-            sandbox::enter_network().map_err(|error| format!("it gets no network of its own: {error}"))?;
+            sandbox::enter(args.network())
+                .map_err(|error| format!("it gets no network of its own: {error}"))?;
         }
         let prepare = || {
             let folder = std::path::absolute(manifest.dir())?;
             let scratch = TempDir::with_prefix_in("", std::path::absolute(&args.scratch)?)?;
             let temporary = scratch.path().join("tmp");
             std::fs::create_dir(&temporary)?;
-            let sandbox = |package| Sandbox::new(package, &folder, &temporary, !args.gpus.is_empty());
+            let sandbox = |package| Sandbox::new(package, args, scratch.path(), &temporary);
             let sandbox = manifest.package.as_ref().map(sandbox).transpose()?;
             io::Result::Ok(Setting {
                 secrets: Secrets::new(secrets.values()),
-                environment: environment(manifest, args, &temporary, &secrets),
+                environment: environment(manifest, args, sandbox.as_ref(), &temporary, &secrets),
                 scratch,
                 temporary,
                 folder,
@@ -78,6 +69,11 @@ impl Setting {
 
     pub fn is_sandbox(&self) -> bool {
         self.sandbox.is_some()
+    }
+
+    /// The size of what a program in a sandbox has written.
+    pub fn written_bytes(&self) -> u64 {
+        self.sandbox.as_ref().map_or(0, Sandbox::written_bytes)
     }
 
     /// Fails if an installed program is missing. A pushed one shows that on its trial.
@@ -114,7 +110,7 @@ impl Setting {
             launch.environment = environment.into_iter().map(variable).collect();
             return launch.start();
         };
-        let options = sandbox.options(&environment)?;
+        let [options, _filter] = sandbox.prepare(&environment)?;
         let descriptor = options.as_raw_fd().to_string();
         launch.program = &sandbox.program;
         launch.arguments = [&["--args", &descriptor, "--"].map(OsStr::new), words].concat();
@@ -138,6 +134,7 @@ impl Setting {
 fn environment(
     manifest: &Manifest,
     args: &ChildArgs,
+    sandbox: Option<&Sandbox>,
     temporary: &Path,
     secrets: &BTreeMap<String, String>,
 ) -> BTreeMap<OsString, OsString> {
@@ -154,21 +151,12 @@ fn environment(
     set("TMPDIR", &temporary);
     // Otherwise the log would lack what Python has printed before a hang.
     set("PYTHONUNBUFFERED", &"1");
-    if let Some(package) = &manifest.package {
-        let stated = package
-            .env
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str()));
-        for (name, value) in IN_SANDBOX.into_iter().chain(stated) {
+    for (name, value) in sandbox.iter().flat_map(|sandbox| &sandbox.variables) {
+        set(name, value);
+    }
+    for (name, value) in std::env::vars_os().filter(|_| args.network() == Network::Machine) {
+        if let Some(name) = name.to_str().and_then(|name| name.strip_prefix(LENT_PREFIX)) {
             set(name, &value);
-        }
-        set("TMPDIR", &sandbox::TEMPORARY);
-        if !args.gpus.is_empty() {
-            let own = package.env.get("LD_LIBRARY_PATH").map(String::as_str);
-            set(
-                "LD_LIBRARY_PATH",
-                &Vec::from_iter(own.into_iter().chain([sandbox::DRIVER])).join(":"),
-            );
         }
     }
     // An installed command whose job asks for no GPU may still choose one itself.

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rebound_agent_protocol::frame::{self, Action, FailureCause, Outcome, Reply, Request};
+use rebound_agent_protocol::process::LoadError;
 use rebound_proto::v1;
 use tempfile::TempPath;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
-use super::child::{Child, LoadError};
+use super::child::Child;
 use super::pool::Seat;
 use super::{
     Executed, Execution, LOAD_ATTEMPTS, LOAD_RETRY_WAIT, MAX_PHOTO_TIMEOUT, PROGRAM_GRACE, Runner, self_test,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use rebound_agent_protocol::frame::{self, Action, FrameError, FromChild, HEADER_BYTES, Reply, Request};
 use rebound_agent_protocol::manifest::{Kind, SECRET_PREFIX};
+use rebound_agent_protocol::process::LoadError;
 use rebound_proto::v1;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
@@ -69,21 +70,6 @@ impl End {
             .ok()
             .and_then(|end| end.clone());
         failure.unwrap_or_else(|| Failure::new(v1::Cause::Released, "the agent ends"))
-    }
-}
-
-/// Why a recogniser has not loaded.
-#[derive(Clone, Debug, Default)]
-pub(super) struct LoadError {
-    pub message: String,
-    /// What its program has printed.
-    pub log: String,
-}
-
-impl From<String> for LoadError {
-    fn from(message: String) -> LoadError {
-        let log = String::new();
-        LoadError { message, log }
     }
 }
 
@@ -266,7 +252,10 @@ impl Process {
             .process_group(0)
             // A child with a program must first end that program, and it does so when its pipes are closed.
             .kill_on_drop(programs.is_none());
-        if let Some(mib) = config.child_memory_mib {
+        // The limit counts memory that is only reserved. By default it is the machine's, and a program that has passed
+        // on a large machine would fail on a small one.
+        let applies = |mib: &u64| !manifest.needs_sandbox() || *mib < config.memory_mib.into();
+        if let Some(mib) = config.child_memory_mib.filter(applies) {
             let bytes = mib.max(MIN_CHILD_MEMORY_MIB).saturating_mul(1 << 20);
             // SAFETY: the closure makes one system call that is safe between fork and exec.
             unsafe {

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use futures_util::future::join_all;
 use rebound_agent_protocol::manifest::Kind;
+use rebound_agent_protocol::process::LoadError;
 use rebound_proto::v1;
 use tokio::sync::OnceCell;
 
-use super::child::{Child, End, LoadError};
+use super::child::{Child, End};
 use super::gpus::Gpus;
 use super::{RunnerConfig, Version};
 

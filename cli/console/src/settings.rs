@@ -47,7 +47,7 @@ pub struct Global {
         help_heading = "Global options"
     )]
     pub output: Option<Format>,
-    /// Time limit of one call, including all retries [env: REBOUND_TIMEOUT] [default: 10s]
+    /// Time limit of one call, including all retries. Data that still moves may take longer [env: REBOUND_TIMEOUT] [default: 10s]
     #[arg(long, global = true, value_name = "DURATION", help_heading = "Global options")]
     pub timeout: Option<String>,
     /// No colours [env: NO_COLOR]

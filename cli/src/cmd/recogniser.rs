@@ -2,6 +2,7 @@
 
 mod new;
 mod push;
+mod try_here;
 
 use std::path::PathBuf;
 
@@ -20,7 +21,12 @@ pub enum RecogniserCommand {
         /// The new folder. Its name becomes the recogniser's
         folder: PathBuf,
     },
-    /// Store a version in the cluster, try it on its sample, and use it for new jobs and visits
+    /// Run a model on this machine as a worker would, and print its answer, time and memory. It needs no cluster
+    ///
+    /// If the model fails without a network, it loads once with this machine's. What it downloads becomes part of the
+    /// version. The exit code is 1 if the model fails, or needs more memory or time than its manifest states.
+    Try(try_here::TryArgs),
+    /// Try a version here, store it in the cluster, try it on a worker, and use it for new jobs and visits
     ///
     /// It prints the version as NAME@PREFIX. A version that fails its trial is not used, and the command shows why. A
     /// Python folder needs `uv`, and an image needs `skopeo`.
@@ -57,6 +63,7 @@ pub enum RecogniserCommand {
 pub async fn run(ctx: &mut Context, command: RecogniserCommand) -> Result<Exit, Failure> {
     match command {
         RecogniserCommand::New { folder } => new::run(ctx, &folder),
+        RecogniserCommand::Try(args) => try_here::run(ctx, args),
         RecogniserCommand::Push(args) => push::run(ctx, args).await,
         RecogniserCommand::List { name } => list(ctx, &name.unwrap_or_default()).await,
         RecogniserCommand::Use {

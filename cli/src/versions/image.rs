@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::IpAddr;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rebound_agent_protocol::layer::{self, LayerError, MAX_VERSION_BYTES};
-use rebound_agent_protocol::manifest::{Arch, Package, Target};
+use rebound_agent_protocol::manifest::{Arch, Kind, Manifest, Package, Target};
 use rebound_console::output::Out;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::VersionError;
-use super::parts::{Sender, Stored};
+use super::cache::{self, Packed, Scratch};
+use super::parts;
 
 /// Places other than a registry that skopeo reads.
 const TRANSPORTS: [&str; 6] = [
@@ -28,6 +30,12 @@ const TRANSPORTS: [&str; 6] = [
 
 /// The commands that images inherit from their base. They serve nothing.
 const SHELLS: [&str; 6] = ["sh", "/bin/sh", "bash", "/bin/bash", "python", "python3"];
+
+/// How labels begin that only images for SageMaker have.
+const SAGEMAKER_LABELS: [&str; 2] = ["com.amazonaws.sagemaker", "com.amazonaws.ml.engines.sagemaker"];
+
+/// The file in the cache with an image's [`Description`].
+const DESCRIPTION: &str = "config.json";
 
 /// An image, as the user has named it.
 pub struct Image {
@@ -47,8 +55,9 @@ struct Blob {
     digest: String,
 }
 
+/// An image's configuration, as the OCI image specification has it.
 #[derive(Deserialize)]
-struct Description {
+pub struct Description {
     architecture: String,
     config: Option<Config>,
 }
@@ -60,6 +69,9 @@ struct Config {
     cmd: Option<Vec<String>>,
     env: Option<Vec<String>>,
     working_dir: Option<String>,
+    user: Option<String>,
+    volumes: Option<BTreeMap<PathBuf, IgnoredAny>>,
+    labels: Option<BTreeMap<String, IgnoredAny>>,
     exposed_ports: Option<BTreeMap<String, IgnoredAny>>,
 }
 
@@ -78,85 +90,98 @@ impl Image {
             .to_lowercase()
     }
 
-    /// Stores the image's layers, and notes in `package` how its program is run.
-    pub async fn store(
-        &self,
-        package: &mut Package,
-        sender: &mut Sender<'_>,
-        out: &mut Out,
-    ) -> Result<Vec<Stored>, VersionError> {
-        out.note(&format!("Reading the image {}.", self.name));
-        let scratch = super::scratch()?;
-        let folder = scratch.path().join("image");
-        self.copy(&folder)?;
-        let index: Index = read(&folder.join("manifest.json"))?;
-        read::<Description>(&index.config.path(&folder)?)?.apply(package)?;
-        let (mut stored, mut room) = (Vec::new(), MAX_VERSION_BYTES);
-        for (number, blob) in (1..).zip(&index.layers) {
-            let path = blob.path(&folder)?;
-            let checked = move |to: &mut dyn Write| {
-                layer::check(Tee(open(&path)?, to), room).map_err(|why| match why {
-                    LayerError::TooLarge(_) => super::too_large(),
-                    why => VersionError::Input(format!("layer {number} of the image is refused: {why}")),
-                })
-            };
-            let layer = sender.layer(Target::Root, checked).await?;
-            room = room.saturating_sub(layer.layer.bytes);
-            stored.push(layer);
+    /// Packs the image's layers, unless the cache has them.
+    pub fn pack(&self, out: &mut Out) -> Result<(Packed, Description), VersionError> {
+        let identity = match Path::new(&self.name).metadata() {
+            Ok(file) if file.is_file() => {
+                format!("{:?}", (file.dev(), file.ino(), file.ctime(), file.ctime_nsec()))
+            }
+            // The configuration has the digests of all layers.
+            _ => self.skopeo(
+                &["inspect", "--config", "--raw"],
+                "--tls-verify=false",
+                &[self.reference()?],
+            )?,
+        };
+        let packed = Packed::get(&cache::key("image", identity), |folder| {
+            out.note(&format!("Reading the image {}.", self.name));
+            let scratch = Scratch::new()?;
+            let copy = scratch.path.join("image");
+            self.copy(&copy)?;
+            let index: Index = read(&copy.join("manifest.json"))?;
+            std::fs::copy(index.config.path(&copy)?, folder.join(DESCRIPTION))?;
+            let (mut stored, mut room) = (Vec::new(), MAX_VERSION_BYTES);
+            for (number, blob) in (1..).zip(&index.layers) {
+                let path = blob.path(&copy)?;
+                let layer = parts::write(folder, Target::Root, |to| {
+                    layer::check(Tee(open(&path)?, to), room).map_err(|why| match why {
+                        LayerError::TooLarge(_) => super::too_large(),
+                        why => VersionError::Input(format!("layer {number} of the image is refused: {why}")),
+                    })
+                })?;
+                room = room.saturating_sub(layer.layer.bytes);
+                stored.push(layer);
+            }
+            Ok(stored)
+        })?;
+        let description = read(&packed.folder.join(DESCRIPTION))?;
+        Ok((packed, description))
+    }
+
+    /// The image's name for skopeo.
+    fn reference(&self) -> Result<String, VersionError> {
+        let name = &self.name;
+        let is_archive = [".tar", ".gz", ".tgz"]
+            .iter()
+            .any(|ending| name.ends_with(ending));
+        match () {
+            _ if Path::new(name).is_file() => Ok(format!("docker-archive:{name}")),
+            _ if TRANSPORTS.iter().any(|transport| name.starts_with(transport)) => Ok(name.clone()),
+            // No registry may be asked for what was meant as a file.
+            _ if name.starts_with(['.', '/']) || is_archive => {
+                Err(VersionError::Input(format!("{name}: no such file")))
+            }
+            _ => Ok(format!("docker://{name}")),
         }
-        Ok(stored)
     }
 
     fn copy(&self, folder: &Path) -> Result<(), VersionError> {
-        let name = &self.name;
-        let source = match () {
-            _ if Path::new(name).is_file() && name.ends_with("gz") => {
-                // Some versions of skopeo read no compressed archive.
-                let plain = folder.with_extension("tar");
-                let copied = io::copy(
-                    &mut open(Path::new(name))?.take(MAX_VERSION_BYTES),
-                    &mut File::create(&plain)?,
-                )?;
-                if copied == MAX_VERSION_BYTES {
-                    return Err(super::too_large());
-                }
-                format!("docker-archive:{}", plain.display())
-            }
-            _ if Path::new(name).is_file() => format!("docker-archive:{name}"),
-            _ if TRANSPORTS.iter().any(|transport| name.starts_with(transport)) => name.clone(),
-            // No registry may be asked for what was meant as a file.
-            _ if name.starts_with(['.', '/'])
-                || [".tar", ".gz", ".tgz"]
-                    .iter()
-                    .any(|ending| name.ends_with(ending)) =>
+        let (file, mut source) = (Path::new(&self.name), self.reference()?);
+        // Some versions of skopeo read no compressed archive.
+        if file.is_file() && self.name.ends_with("gz") {
+            let plain = folder.with_extension("tar");
+            if io::copy(
+                &mut open(file)?.take(MAX_VERSION_BYTES),
+                &mut File::create(&plain)?,
+            )? == MAX_VERSION_BYTES
             {
-                return Err(VersionError::Input(format!("{name}: no such file")));
+                return Err(super::too_large());
             }
-            _ => format!("docker://{name}"),
-        };
+            source = format!("docker-archive:{}", plain.display());
+        }
+        let places = [source, format!("dir:{}", folder.display())];
+        self.skopeo(&["copy", "--quiet"], "--src-tls-verify=false", &places)
+            .map(drop)
+    }
+
+    /// Runs a command of skopeo on these places, of which the first is the image. `plain` is its flag for plain HTTP.
+    fn skopeo(&self, command: &[&str], plain: &str, places: &[String]) -> Result<String, VersionError> {
         let arch = if self.arch == Arch::Arm { "arm64" } else { "amd64" };
         let mut skopeo = Command::new("skopeo");
-        skopeo.args([
-            "--override-os",
-            "linux",
-            "--override-arch",
-            arch,
-            "copy",
-            "--quiet",
-        ]);
+        skopeo
+            .args(["--override-os", "linux", "--override-arch", arch])
+            .args(command);
         // Docker too lets a registry on this machine speak plain HTTP.
         skopeo.args(
-            source
+            places[0]
                 .strip_prefix("docker://")
                 .is_some_and(is_local)
-                .then_some("--src-tls-verify=false"),
+                .then_some(plain),
         );
-        skopeo.arg(source).arg(format!("dir:{}", folder.display()));
         super::run(
-            &mut skopeo,
+            skopeo.args(places),
             "an image needs it, and your distribution has it as a package",
         )
-        .map(drop)
     }
 }
 
@@ -182,7 +207,12 @@ impl Blob {
 }
 
 impl Description {
-    fn apply(self, package: &mut Package) -> Result<(), VersionError> {
+    /// Notes in `package` how the program is run. Returns another way to start it, if the image leaves that open.
+    pub fn apply(
+        self,
+        manifest: &Manifest,
+        package: &mut Package,
+    ) -> Result<Option<Vec<PathBuf>>, VersionError> {
         package.arch = Some(match &*self.architecture {
             "amd64" => Arch::X86,
             "arm64" => Arch::Arm,
@@ -193,20 +223,36 @@ impl Description {
             }
         });
         let config = self.config.unwrap_or_default();
-        // SageMaker starts each image with the argument `serve`.
-        let arguments = match config.cmd.unwrap_or_default() {
-            words if words.is_empty() || (words.len() == 1 && SHELLS.contains(&&*words[0])) => {
-                vec!["serve".to_owned()]
-            }
-            words => words,
+        let has_label = |start| {
+            config
+                .labels
+                .iter()
+                .flatten()
+                .any(|(label, _)| label.starts_with(start))
         };
-        package.program = config
-            .entrypoint
-            .into_iter()
-            .flatten()
-            .chain(arguments)
-            .map(Into::into)
-            .collect();
+        let (entry, own) = (
+            config.entrypoint.unwrap_or_default(),
+            config.cmd.unwrap_or_default(),
+        );
+        let with = |arguments: &[String]| Vec::from_iter(entry.iter().chain(arguments).map(PathBuf::from));
+        // SageMaker starts each image with this argument, and Docker with the image's own.
+        let (served, is_shell) = (
+            with(&["serve".into()]),
+            matches!(&own[..], [word] if SHELLS.contains(&&**word)),
+        );
+        let mut other = None;
+        package.program = match manifest.server().and_then(|server| server.arguments.as_ref()) {
+            Some(arguments) => with(arguments),
+            None if manifest.kind == Kind::Command => with(&own),
+            None if is_shell || SAGEMAKER_LABELS.into_iter().any(has_label) => served,
+            None if own.is_empty() => {
+                other = Some(with(&[])).filter(|words| !words.is_empty() && manifest.program().is_empty());
+                served
+            }
+            None => with(&own),
+        };
+        package.user = Some(config.user.unwrap_or_default());
+        package.volumes = config.volumes.unwrap_or_default().into_keys().collect();
         package.workdir = Some(Path::new("/").join(config.working_dir.unwrap_or_default()));
         let variables = config
             .env
@@ -216,10 +262,17 @@ impl Description {
         package.env = variables
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
+        // SageMaker's servers would load the model once for each processor of the machine.
+        for name in ["SAGEMAKER_MODEL_SERVER_WORKERS", "MODEL_SERVER_WORKERS"] {
+            package
+                .env
+                .entry(name.into())
+                .or_insert(manifest.concurrency().to_string());
+        }
         let exposed = config.exposed_ports.unwrap_or_default().into_keys();
         let ports = exposed.filter_map(|port| port.trim_end_matches("/tcp").parse::<u16>().ok());
         package.port = ports.min_by_key(|port| (*port != 8080, *port));
-        Ok(())
+        Ok(other)
     }
 }
 

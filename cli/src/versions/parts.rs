@@ -1,22 +1,22 @@
-//! Cuts a layer's archive into parts, compresses them, and sends those that the cluster lacks. Start with [`Sender`].
+//! Cuts a layer's archive into compressed parts in a folder, and reads it back. Start with [`write`].
 
-use std::io::{self, Write};
+use std::collections::VecDeque;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::thread::JoinHandle;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use rebound_agent_protocol::layer::PART_BYTES;
 use rebound_agent_protocol::manifest::{Layer, Target};
-use rebound_client::{Client, file_digest};
+use rebound_client::file_digest;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 
 use super::VersionError;
 
-/// How many parts are compressed and sent at once. Each takes up to twice [`PART_BYTES`] of memory.
+/// How many parts are compressed at once. Each takes up to twice [`PART_BYTES`] of memory.
 const PARTS_AT_ONCE: usize = 6;
 
-/// A layer whose parts are in the cluster.
+/// A layer whose parts are in a folder, each under its digest.
 #[derive(Serialize, Deserialize)]
 pub struct Stored {
     pub layer: Layer,
@@ -24,135 +24,98 @@ pub struct Stored {
     pub bytes: u64,
 }
 
-/// Sends layers, and shows how far it is.
-pub struct Sender<'a> {
-    client: &'a Client,
-    bar: ProgressBar,
-    /// The size of the parts that the cluster lacked.
-    sent: u64,
+/// Stores the archive that `produce` writes.
+pub fn write(
+    folder: &Path,
+    target: Target,
+    produce: impl FnOnce(&mut dyn Write) -> Result<(), VersionError>,
+) -> Result<Stored, VersionError> {
+    let layer = Layer {
+        target,
+        bytes: 0,
+        parts: Vec::new(),
+    };
+    let mut cutter = Cutter {
+        folder,
+        part: Vec::new(),
+        in_work: VecDeque::new(),
+        stored: Stored { layer, bytes: 0 },
+    };
+    produce(&mut cutter)?;
+    cutter.cut(0)?;
+    Ok(cutter.stored)
 }
 
-impl<'a> Sender<'a> {
-    pub fn new(client: &'a Client, is_quiet: bool) -> Self {
-        let style = ProgressStyle::with_template("{spinner} {bytes} packed  {bytes_per_sec}  {elapsed}");
-        let bar = if is_quiet {
-            ProgressBar::hidden()
-        } else {
-            ProgressBar::no_length()
-        };
-        let bar = bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
-        Sender { client, bar, sent: 0 }
-    }
-
-    /// True if the cluster has all parts of these layers. It then keeps them for some hours at least.
-    pub async fn has(&self, stored: &[Stored]) -> Result<bool, VersionError> {
-        let parts = Vec::from_iter(stored.iter().flat_map(|stored| stored.layer.parts.clone()));
-        Ok(self.client.missing_version_files(&parts).await?.is_empty())
-    }
-
-    /// Stores the archive that `write` produces on another thread.
-    pub async fn layer(
-        &mut self,
-        target: Target,
-        write: impl FnOnce(&mut dyn Write) -> Result<(), VersionError> + Send + 'static,
-    ) -> Result<Stored, VersionError> {
-        let (full, mut parts) = mpsc::channel(1);
-        let writing = spawn_blocking(move || {
-            let mut cutter = Cutter {
-                part: Vec::new(),
-                full,
-            };
-            write(&mut cutter)?;
-            Ok::<_, VersionError>(cutter.cut()?)
-        });
-        let parts = stream::poll_fn(move |context| parts.poll_recv(context));
-        let sent: Vec<Part> = parts
-            .map(|part| self.part(part))
-            .buffered(PARTS_AT_ONCE)
-            .try_collect()
-            .await?;
-        writing.await.map_err(io::Error::other)??;
-        self.sent += sent
-            .iter()
-            .filter(|part| part.is_new)
-            .map(|part| part.stored)
-            .sum::<u64>();
-        Ok(Stored {
-            bytes: sent.iter().map(|part| part.stored).sum(),
-            layer: Layer {
-                target,
-                bytes: sent.iter().map(|part| part.plain).sum(),
-                parts: sent.into_iter().map(|part| part.digest).collect(),
-            },
-        })
-    }
-
-    async fn part(&self, plain: Vec<u8>) -> Result<Part, VersionError> {
-        let plain_bytes = plain.len() as u64;
-        let compress = move || zstd::bulk::compress(&plain, 0).map(|frame| (file_digest(&frame), frame));
-        let (digest, frame) = spawn_blocking(compress).await.map_err(io::Error::other)??;
-        let (stored, missing) = (
-            frame.len() as u64,
-            self.client
-                .missing_version_files(std::slice::from_ref(&digest))
-                .await?,
-        );
-        if !missing.is_empty() {
-            self.client.put_version_file(&digest, frame.into()).await?;
-        }
-        self.bar.inc(plain_bytes);
-        Ok(Part {
-            digest,
-            plain: plain_bytes,
-            stored,
-            is_new: !missing.is_empty(),
-        })
-    }
-
-    /// Says how much of a version of this size was sent.
-    pub fn finish(self, bytes: u64) -> String {
-        self.bar.finish_and_clear();
-        format!("Sent {} of {}.", HumanBytes(self.sent), HumanBytes(bytes))
+/// The archive of a layer.
+pub fn read<'a>(folder: &'a Path, layer: &'a Layer) -> impl Read + 'a {
+    Joined {
+        folder,
+        parts: layer.parts.iter(),
+        part: io::Cursor::default(),
     }
 }
 
-struct Part {
-    digest: String,
-    /// Its length before and after compression.
-    plain: u64,
-    stored: u64,
-    is_new: bool,
-}
-
-/// Hands on what is written, in parts of [`PART_BYTES`].
-struct Cutter {
+struct Cutter<'a> {
+    folder: &'a Path,
     part: Vec<u8>,
-    full: mpsc::Sender<Vec<u8>>,
+    /// Each gives the digest and the size of its part.
+    in_work: VecDeque<JoinHandle<io::Result<(String, u64)>>>,
+    stored: Stored,
 }
 
-impl Cutter {
-    fn cut(&mut self) -> io::Result<()> {
-        let part = std::mem::take(&mut self.part);
-        if part.is_empty() {
-            return Ok(());
+impl Cutter<'_> {
+    /// Ends the present part, and waits until at most so many are in work.
+    fn cut(&mut self, in_work_max: usize) -> io::Result<()> {
+        let (part, folder) = (std::mem::take(&mut self.part), self.folder.to_owned());
+        if !part.is_empty() {
+            self.stored.layer.bytes += part.len() as u64;
+            self.in_work.push_back(std::thread::spawn(move || {
+                let frame = zstd::bulk::compress(&part, 0)?;
+                let digest = file_digest(&frame);
+                fs::write(folder.join(&digest), &frame).map(|()| (digest, frame.len() as u64))
+            }));
         }
-        self.full
-            .blocking_send(part)
-            .map_err(|_| io::Error::other("sending has failed"))
+        let excess = self.in_work.len().saturating_sub(in_work_max);
+        for thread in self.in_work.drain(..excess) {
+            let (digest, bytes) = thread
+                .join()
+                .map_err(|_| io::Error::other("compression has failed"))??;
+            self.stored.layer.parts.push(digest);
+            self.stored.bytes += bytes;
+        }
+        Ok(())
     }
 }
 
-impl Write for Cutter {
+impl Write for Cutter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = bytes.len().min(PART_BYTES - self.part.len());
         self.part.extend_from_slice(&bytes[..count]);
         if self.part.len() == PART_BYTES {
-            self.cut()?;
+            self.cut(PARTS_AT_ONCE)?;
         }
         Ok(count)
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+struct Joined<'a> {
+    folder: &'a Path,
+    parts: std::slice::Iter<'a, String>,
+    part: io::Cursor<Vec<u8>>,
+}
+
+impl Read for Joined<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.part.position() == self.part.get_ref().len() as u64
+            && let Some(digest) = self.parts.next()
+        {
+            let frame = fs::read(self.folder.join(digest))?;
+            self.part = io::Cursor::new(zstd::bulk::decompress(&frame, PART_BYTES)?);
+        }
+        self.part.read(buffer)
     }
 }

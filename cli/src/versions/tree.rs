@@ -3,18 +3,19 @@
 //! An archive has no owners and no times, and its entries are sorted. So equal files give equal layers.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rebound_agent_protocol::layer::{MAX_ENTRIES, MAX_VERSION_BYTES};
-use rebound_agent_protocol::manifest::{Arch, MANIFEST_FILE, Manifest, Target};
+use rebound_agent_protocol::manifest::{Arch, Target};
 use tar::{EntryType, Header};
-use walkdir::{DirEntry, WalkDir};
+use walkdir::WalkDir;
 
 use super::VersionError;
-use super::parts::{Sender, Stored};
+use super::cache::{self, Packed};
+use super::parts::{self, Stored};
 
 /// A file or a Python package of at least this many bytes gets a layer of its own.
 const OWN_LAYER_BYTES: u64 = 8 << 20;
@@ -22,70 +23,38 @@ const OWN_LAYER_BYTES: u64 = 8 << 20;
 /// The time of all files: the start of 2000. Zip files and some programs cannot handle 1970.
 const MODIFIED: u64 = 946_684_800;
 
+#[derive(Debug)]
 enum Entry {
     Folder,
     File {
         source: PathBuf,
         bytes: u64,
         is_program: bool,
+        /// It changes whenever the content does.
+        #[expect(dead_code, reason = "the key in the cache is made of the debug text")]
+        stamp: [i64; 3],
     },
     Link(PathBuf),
     Given(&'static [u8]),
 }
 
 /// Files, by their paths in a version.
+#[derive(Default)]
 pub struct Tree(BTreeMap<PathBuf, Entry>);
 
 impl Tree {
-    /// A recogniser's folder, without hidden files and what Python leaves there. A link becomes a copy.
-    pub fn of_recogniser(manifest: &Manifest) -> Result<Tree, VersionError> {
-        let is_wanted = |entry: &DirEntry| {
-            let name = entry.file_name().to_string_lossy();
-            let is_venv = entry.path().join("pyvenv.cfg").exists();
-            !(name.starts_with('.') || name == "__pycache__" || is_venv)
-        };
-        let folder = manifest.dir().canonicalize()?;
-        let mut tree = Tree(BTreeMap::new());
-        for entry in WalkDir::new(&folder)
-            .min_depth(1)
-            .follow_links(true)
-            .into_iter()
-            .filter_entry(is_wanted)
-        {
-            let entry = entry.map_err(|error| VersionError::Input(error.to_string()))?;
-            // A link could hand any file of this user to the cluster. The manifest's sha256 shows that this is meant.
-            let is_listed = manifest
-                .files
-                .iter()
-                .any(|file| folder.join(&file.name) == entry.path());
-            if entry.path_is_symlink() && !is_listed && !entry.path().canonicalize()?.starts_with(&folder) {
-                let link = entry.path().display();
-                return Err(VersionError::Input(format!(
-                    "the link {link} leads outside of the folder; put a copy there"
-                )));
-            }
-            tree.insert(&folder, &entry)?;
-        }
-        // The worker writes it. So a changed setting sends no layer again.
-        tree.0.remove(Path::new(MANIFEST_FILE));
-        if tree.0.values().map(Entry::bytes).sum::<u64>() > MAX_VERSION_BYTES {
-            return Err(super::too_large());
-        }
-        Ok(tree)
-    }
-
-    /// A folder that becomes the file system of a program.
+    /// A folder that becomes a part of a program's file system. Links stay links.
     pub fn of_root(root: &Path) -> Result<Tree, VersionError> {
-        let mut tree = Tree(BTreeMap::new());
+        let mut tree = Tree::default();
         for entry in WalkDir::new(root).min_depth(1) {
-            tree.insert(root, &entry.map_err(io::Error::from)?)?;
+            let entry = entry.map_err(io::Error::from)?;
+            tree.insert(root, entry.path(), &entry.metadata().map_err(io::Error::from)?)?;
         }
         Ok(tree)
     }
 
-    fn insert(&mut self, root: &Path, found: &DirEntry) -> Result<(), VersionError> {
-        let (source, kind) = (found.path().to_owned(), found.file_type());
-        let meta = found.metadata().map_err(io::Error::from)?;
+    /// Adds what lies at `source`, under `root`.
+    pub fn insert(&mut self, root: &Path, source: &Path, meta: &Metadata) -> Result<(), VersionError> {
         let entry = match () {
             _ if self.0.len() as u64 >= MAX_ENTRIES => {
                 return Err(VersionError::Input(format!(
@@ -93,19 +62,18 @@ impl Tree {
                     root.display()
                 )));
             }
-            _ if kind.is_dir() => Entry::Folder,
-            _ if kind.is_symlink() => Entry::Link(source.read_link()?),
-            _ if kind.is_file() => Entry::File {
-                source,
+            _ if meta.is_dir() => Entry::Folder,
+            _ if meta.is_symlink() => Entry::Link(source.read_link()?),
+            _ if meta.is_file() => Entry::File {
+                source: source.to_owned(),
                 bytes: meta.len(),
-                is_program: meta.permissions().mode() & 0o111 != 0,
+                is_program: meta.mode() & 0o111 != 0,
+                stamp: [meta.ino() as i64, meta.ctime(), meta.ctime_nsec()],
             },
             _ => return Ok(()),
         };
-        self.0.insert(
-            found.path().strip_prefix(root).unwrap_or(found.path()).to_owned(),
-            entry,
-        );
+        self.0
+            .insert(source.strip_prefix(root).unwrap_or(source).to_owned(), entry);
         Ok(())
     }
 
@@ -113,13 +81,33 @@ impl Tree {
         self.0.insert(name.into(), Entry::Given(content));
     }
 
-    /// The five largest of the files that get layers of their own, with their lengths. A stray file shows among them.
-    pub fn large_files(&self) -> Vec<(&Path, u64)> {
-        let mut files = Vec::from_iter(self.0.iter().map(|(path, entry)| (path.as_path(), entry.bytes())));
-        files.retain(|(_, bytes)| *bytes >= OWN_LAYER_BYTES);
-        files.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
-        files.truncate(5);
-        files
+    pub fn has(&self, path: &Path) -> bool {
+        self.0.contains_key(path)
+    }
+
+    /// Keeps the paths that `is_wanted` likes. It also gets the length of a file, and `None` for a folder or a link.
+    pub fn retain(&mut self, mut is_wanted: impl FnMut(&Path, Option<u64>) -> bool) {
+        self.0.retain(|path, entry| {
+            is_wanted(path, matches!(entry, Entry::File { .. }).then(|| entry.bytes()))
+        });
+    }
+
+    /// The length of all files together.
+    pub fn bytes(&self) -> u64 {
+        self.0.values().map(Entry::bytes).sum()
+    }
+
+    pub fn check_size(&self) -> Result<(), VersionError> {
+        if self.bytes() > MAX_VERSION_BYTES {
+            return Err(super::too_large());
+        }
+        Ok(())
+    }
+
+    /// The files that get layers of their own, with their lengths.
+    pub fn large_files(&self) -> impl Iterator<Item = (PathBuf, u64)> {
+        let files = self.0.iter().map(|(path, entry)| (path.clone(), entry.bytes()));
+        files.filter(|(_, bytes)| *bytes >= OWN_LAYER_BYTES)
     }
 
     /// The processors for which its programs and libraries were built, if that is one kind.
@@ -142,8 +130,23 @@ impl Tree {
         found.next().filter(|first| found.all(|other| other == *first))
     }
 
-    /// Stores one layer for each large unit, and one for the rest.
-    pub async fn store(self, target: Target, sender: &mut Sender<'_>) -> Result<Vec<Stored>, VersionError> {
+    /// Writes the parts of all layers into one folder.
+    pub fn pack(self, target: Target, folder: &Path) -> Result<Vec<Stored>, VersionError> {
+        let write = |entries: Vec<_>| parts::write(folder, target, |to| archive(&entries, to));
+        self.layers(target).into_iter().map(write).collect()
+    }
+
+    /// Gives each layer its own entry in the cache. So a changed script does not pack the weights again.
+    pub fn pack_each(self, target: Target) -> Result<Vec<Packed>, VersionError> {
+        let pack = |entries: Vec<_>| {
+            let write = |folder: &Path| Ok(vec![parts::write(folder, target, |to| archive(&entries, to))?]);
+            Packed::get(&cache::key("files", format!("{entries:?}")), write)
+        };
+        self.layers(target).into_iter().map(pack).collect()
+    }
+
+    /// One layer for each large unit, and one for the rest. No two have the same file.
+    fn layers(self, target: Target) -> Vec<Vec<(PathBuf, Entry)>> {
         let mut sizes = BTreeMap::<PathBuf, u64>::new();
         for (path, entry) in &self.0 {
             *sizes.entry(unit(target, path)).or_default() += entry.bytes();
@@ -153,21 +156,22 @@ impl Tree {
             let large = Some(unit(target, &path)).filter(|unit| sizes[unit] >= OWN_LAYER_BYTES);
             layers.entry(large).or_default().push((path, entry));
         }
-        let mut stored = Vec::new();
-        for entries in layers.into_values() {
-            stored.push(sender.layer(target, move |to| archive(&entries, to)).await?);
-        }
-        // Workers unpack a few layers at a time, so the longest should begin first. No two have the same file.
-        stored.sort_by_key(|stored| std::cmp::Reverse(stored.layer.bytes));
-        Ok(stored)
+        let mut layers = Vec::from_iter(layers.into_values());
+        // Workers unpack a few layers at a time, so the longest should begin first.
+        layers.sort_by_cached_key(|entries| {
+            std::cmp::Reverse(entries.iter().map(|(_, entry)| entry.bytes()).sum::<u64>())
+        });
+        layers
     }
 }
 
-/// What changes together with a file: a recogniser's file alone, a Python package, the interpreter, or the libraries.
+/// What changes together with a file. In a root that is a Python package, a library of conda-forge, the interpreter, or
+/// the other libraries. Elsewhere it is the file alone.
 fn unit(target: Target, path: &Path) -> PathBuf {
     let depth = match path.iter().position(|name| name == "site-packages") {
-        _ if target == Target::Folder => usize::MAX,
+        _ if target != Target::Root => usize::MAX,
         Some(at) => at + 2,
+        None if path.starts_with("opt/conda") => 4,
         None => 2,
     };
     path.iter().take(depth).collect()

@@ -11,7 +11,7 @@ use tonic::{Response, Status, Streaming};
 use super::fleet::fleet;
 use super::{Client, ClientError};
 use crate::call::Idempotent;
-use crate::limits::CONNECT_TIMEOUT;
+use crate::limits::PATIENCE_MAX;
 use crate::{one_try, operator};
 
 impl Client {
@@ -71,8 +71,8 @@ impl Client {
         let unreachable = |why| ClientError::Unreachable {
             message: format!("{address} ({why})"),
         };
-        let channel = self.route.channel(address, CONNECT_TIMEOUT).await;
-        let asked = ask(channel.map_err(unreachable)?);
+        let connection = self.route.connection(address, self.timeout, PATIENCE_MAX).await;
+        let asked = ask(connection.map_err(unreachable)?.channel);
         let answer = tokio::time::timeout(self.timeout, asked).await;
         let answer = answer.map_err(|_| ClientError::Timeout {
             message: format!("{address} said nothing for {:.1?}", self.timeout),

@@ -12,7 +12,10 @@ use tonic::{Request, Response, Status};
 
 use super::error::{AttemptError, attempt_error};
 use super::{Client, ClientError};
-use crate::limits::{HOPS_WITHOUT_PAUSE, PAUSE_MAX, PAUSE_MIN};
+use crate::limits::{
+    BYTES_PER_MS_MIN, CONNECT_TIMEOUT, HOPS_WITHOUT_PAUSE, PATIENCE_MAX, PAUSE_MAX, PAUSE_MIN,
+    UNSEEN_BYTES_MAX,
+};
 use crate::route::Target;
 
 /// Whether a request may be sent again after a try with an unknown outcome.
@@ -24,7 +27,8 @@ pub(super) enum Idempotent {
     No,
 }
 
-/// The time limits of a whole call, and of each try within it.
+/// The time limits of a whole call, and of each try within it. A try goes on past its limit while its connection carries
+/// data, and the call is not charged for that time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub call: Duration,
@@ -32,6 +36,25 @@ pub(super) struct Limits {
     pub attempt: Duration,
     /// How much longer than the try's time limit the client waits for the answer.
     pub grace: Duration,
+    /// A try ends after this time even if its connection is busy. Other calls may be all that keeps it so.
+    pub longest: Duration,
+}
+
+/// The body of a request.
+pub(super) trait Payload {
+    /// Its size on the wire, roughly.
+    fn bytes(&self) -> usize;
+
+    /// The time for which it may lie in the buffers of a slow line, where the sender cannot see it move.
+    fn unseen(&self) -> Duration {
+        Duration::from_millis((self.bytes().min(UNSEEN_BYTES_MAX) / BYTES_PER_MS_MIN) as u64)
+    }
+}
+
+impl<M: prost::Message> Payload for M {
+    fn bytes(&self) -> usize {
+        self.encoded_len()
+    }
 }
 
 /// The retry state of one call: its deadline, its backoff and the errors so far.
@@ -42,13 +65,15 @@ struct RetryState {
     hops: u32,
     /// Addresses that could not be reached when last tried, with the error.
     unreached: BTreeMap<String, String>,
+    /// How often each address has stayed silent until a time limit.
+    silences: BTreeMap<String, u32>,
     last: Option<ClientError>,
 }
 
 impl Client {
     /// Repeats the request until it succeeds, an error makes another try useless or unsafe, or the call's time limit
     /// has passed. `make` builds the request from the try's time limit in µs, and `send` sends it.
-    pub(super) async fn call<Q, A, Sent>(
+    pub(super) async fn call<Q: Payload, A, Sent>(
         &self,
         idempotent: Idempotent,
         limits: Limits,
@@ -64,6 +89,7 @@ impl Client {
             pauses: 0,
             hops: 0,
             unreached: BTreeMap::new(),
+            silences: BTreeMap::new(),
             last: None,
         };
         loop {
@@ -73,9 +99,13 @@ impl Client {
             }
             let target = self.route.target();
             let address = &target.address;
-            let channel = match self.route.channel(address, left).await {
-                Ok(channel) => channel,
+            let (patience, begun) = (state.patience(address), Instant::now());
+            let connection = match self.route.connection(address, left, patience).await {
+                Ok(connection) => connection,
                 Err(why) => {
+                    if begun.elapsed() >= CONNECT_TIMEOUT {
+                        state.note_silence(address);
+                    }
                     tracing::debug!(%address, %why, "not reached");
                     state.unreached.insert(address.clone(), why);
                     self.after_no_connection(&mut state, address).await;
@@ -84,22 +114,30 @@ impl Client {
             };
             state.unreached.remove(address);
             let limit = if idempotent == Idempotent::Yes {
-                left.min(limits.attempt)
+                left.min(limits.attempt * patience)
             } else {
                 left
             };
             let request = self.request_to(&target, make(as_us(limit)));
-            let answer = tokio::time::timeout(limit + limits.grace, send(channel, request)).await;
+            let (silence, begun) = (limit + limits.grace + request.get_ref().unseen(), Instant::now());
+            let sent = tokio::time::timeout(limits.longest.max(silence), send(connection.channel, request));
+            let answer = connection
+                .progress
+                .watch(silence, sent)
+                .await
+                .ok()
+                .and_then(Result::ok);
+            state.deadline += begun.elapsed().saturating_sub(limit + limits.grace);
             match answer.inspect(|answer| self.learn(&target, answer)) {
-                Ok(Ok(answer)) => {
+                Some(Ok(answer)) => {
                     self.record_freshness(answer.metadata());
                     return Ok(answer.into_inner());
                 }
-                Ok(Err(status)) => {
+                Some(Err(status)) => {
                     self.after_refusal(idempotent, &mut state, &target, &status)
                         .await?
                 }
-                Err(_) => self.after_timeout(idempotent, &mut state, address, limit).await?,
+                None => self.after_timeout(idempotent, &mut state, address, limit).await?,
             }
         }
     }
@@ -189,6 +227,7 @@ impl Client {
         limit: Duration,
     ) -> Result<(), ClientError> {
         tracing::debug!(%address, limit = limit.as_secs_f64(), "no answer");
+        state.note_silence(address);
         self.route.drop_channel(address);
         self.route.rotate_from(address);
         let error = ClientError::Timeout {
@@ -203,6 +242,17 @@ impl Client {
 }
 
 impl RetryState {
+    fn note_silence(&mut self, address: &str) {
+        *self.silences.entry(address.to_owned()).or_default() += 1;
+    }
+
+    /// The factor for the time limits of the next try at `address`. It doubles after every second silence there: one
+    /// may be a dead server behind a load balancer, but more suggest a slow line.
+    fn patience(&self, address: &str) -> u32 {
+        let silences = self.silences.get(address).copied().unwrap_or(0);
+        2u32.saturating_pow(silences / 2).min(PATIENCE_MAX)
+    }
+
     /// Sleeps before the next try for the backoff or the duration `wanted`, whichever is longer, but not past the
     /// call's deadline. The backoff grows with each pause up to [`PAUSE_MAX`]. It has jitter, so that clients do not
     /// all retry at the same time.

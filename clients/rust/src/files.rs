@@ -1,5 +1,8 @@
 //! Calls of the `Files` service: the environment's files, such as pictures of products. A file is named by its digest.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
 use bytes::Bytes;
 use rebound_proto::v1;
 use rebound_proto::v1::files_client::FilesClient;
@@ -8,12 +11,12 @@ use tonic::codegen::tokio_stream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::call::{Idempotent, Limits};
-use crate::limits::{ANSWER_BYTES_MAX, FILE_TIMEOUT};
+use crate::call::{Idempotent, Limits, Payload};
+use crate::limits::{ANSWER_BYTES_MAX, FILE_TIME_MAX, FILE_TIMEOUT};
 use crate::{Client, ClientError};
 
 /// Length of the parts in which a file is sent, in bytes.
-const PART_BYTES: usize = 256 * 1024;
+const PART_BYTES: usize = 64 * 1024;
 /// Maximum number of digests in one request.
 pub(crate) const DIGESTS_MAX: usize = 1_000;
 
@@ -27,7 +30,7 @@ impl Client {
     /// deletes a file to which nothing, such as a catalogue, has referred for six hours.
     pub async fn put_file(&self, content: Bytes) -> Result<String, ClientError> {
         let digest = file_digest(&content);
-        let make = |_| messages(&digest, &content);
+        let make = |_| Upload::new(&digest, &content);
         let put = self.call(Idempotent::Yes, self.file_limits(), make, |c, r| async {
             files(c).put(r).await
         });
@@ -75,25 +78,46 @@ impl Client {
         Limits {
             call: self.timeout.max(2 * FILE_TIMEOUT),
             attempt: self.timeout.max(FILE_TIMEOUT),
+            longest: FILE_TIME_MAX,
             ..self.limits()
         }
     }
 }
 
 /// The messages that send a file.
-pub(crate) fn messages(
-    digest: &str,
-    content: &Bytes,
-) -> impl tokio_stream::Stream<Item = v1::PutFileRequest> + use<> {
-    let head = v1::PutFileRequest {
-        digest: digest.to_owned(),
-        ..Default::default()
-    };
-    let parts = content.chunks(PART_BYTES).map(|part| v1::PutFileRequest {
-        content: content.slice_ref(part),
-        ..Default::default()
-    });
-    tokio_stream::iter(std::iter::once(head).chain(parts).collect::<Vec<_>>())
+pub(crate) struct Upload {
+    /// Goes into the first message.
+    digest: Option<String>,
+    rest: Bytes,
+}
+
+impl Upload {
+    pub fn new(digest: &str, content: &Bytes) -> Upload {
+        Upload {
+            digest: Some(digest.to_owned()),
+            rest: content.clone(),
+        }
+    }
+}
+
+impl Payload for Upload {
+    fn bytes(&self) -> usize {
+        self.rest.len()
+    }
+}
+
+impl tokio_stream::Stream for Upload {
+    type Item = v1::PutFileRequest;
+
+    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<v1::PutFileRequest>> {
+        let mut message = v1::PutFileRequest::default();
+        match (self.digest.take(), self.rest.len().min(PART_BYTES)) {
+            (Some(digest), _) => message.digest = digest,
+            (None, 0) => return Poll::Ready(None),
+            (None, length) => message.content = self.rest.split_to(length),
+        }
+        Poll::Ready(Some(message))
+    }
 }
 
 async fn download(channel: Channel, request: Request<v1::GetFileRequest>) -> Result<Response<Bytes>, Status> {

@@ -79,7 +79,7 @@ pub use environment::EnvironmentName;
 pub use error::ClientError;
 use error::{AttemptError, attempt_error};
 pub use files::file_digest;
-use limits::{ANSWER_BYTES_MAX, ATTEMPT_TIMEOUT, STATUS_TIMEOUT};
+use limits::{ANSWER_BYTES_MAX, ATTEMPT_TIMEOUT, STATUS_TIMEOUT, TRY_TIME_MAX};
 pub use rebound_tls::{
     Credentials, EnrolError, Invitation, InvitationError, Live, Security, WorkerClaims, enrol, renew,
     write_private,
@@ -133,7 +133,7 @@ pub struct Freshness {
 
 impl Client {
     /// A client of the cluster with these `host:port` addresses, without TLS. It connects at the first call. `timeout`
-    /// limits most calls, including their retries.
+    /// limits most calls, including their retries. A request or answer that is still moving may take longer.
     pub fn connect(servers: Vec<String>, timeout: Duration) -> Self {
         Self::secure(servers, timeout, Security::Plain, None)
     }
@@ -277,6 +277,7 @@ impl Client {
             call: self.timeout + poll,
             attempt: poll,
             grace: WATCH_GRACE,
+            ..self.limits()
         };
         self.call(Idempotent::Yes, limits, make, |c, r| async {
             jobs(c).watch(r).await
@@ -507,6 +508,7 @@ impl Client {
             call: self.timeout,
             attempt: ATTEMPT_TIMEOUT,
             grace: ANSWER_GRACE,
+            longest: TRY_TIME_MAX,
         }
     }
 

@@ -1,4 +1,6 @@
 //! Time and size limits of calls.
+//!
+//! The time limits of a try are limits on silence: they begin anew whenever its connection carries data.
 
 use std::time::Duration;
 
@@ -10,6 +12,18 @@ pub const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit of one try to send or get a file, unless the client's own time limit is longer.
 pub const FILE_TIMEOUT: Duration = Duration::from_secs(15);
+/// For how long a part of a version is tried again. A tunnel or a wireless line may be gone for a while.
+pub const VERSION_PART_TIMEOUT: Duration = Duration::from_secs(300);
+/// A try ends after this time, although its connection carries data.
+pub const TRY_TIME_MAX: Duration = Duration::from_secs(15 * 60);
+/// The same for a try that sends or gets a file: the largest one then needs 25 kB a second.
+pub const FILE_TIME_MAX: Duration = Duration::from_secs(3 * 3600);
+/// A server confirms the bytes of a request each time that it has got about so many.
+pub(crate) const UNSEEN_BYTES_MAX: usize = 1_500_000;
+/// Until then, a line is assumed to carry 50 kB a second.
+pub(crate) const BYTES_PER_MS_MIN: usize = 50;
+/// At an address that stays silent, the limits of a try and of connecting grow up to this factor.
+pub const PATIENCE_MAX: u32 = 8;
 /// Time limit of a test call to a webhook. Servers wait 30 s for the receiver.
 pub const WEBHOOK_TEST_TIMEOUT: Duration = Duration::from_secs(35);
 /// Longest wait for a connection to a server.

@@ -4,13 +4,23 @@ use bytes::Bytes;
 use rebound_proto::v1;
 use rebound_proto::v1::recognisers_client::RecognisersClient;
 use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
 
-use crate::call::Idempotent;
-use crate::files::{DIGESTS_MAX, messages};
-use crate::limits::ANSWER_BYTES_MAX;
+use crate::call::{Idempotent, Limits};
+use crate::files::{DIGESTS_MAX, Upload};
+use crate::limits::{ANSWER_BYTES_MAX, VERSION_PART_TIMEOUT};
 use crate::{Client, ClientError};
 
 impl Client {
+    /// The most room, in bytes, on the disk of any worker that runs or can be bought. `None` if that is not known.
+    pub async fn version_room(&self) -> Result<Option<u64>, ClientError> {
+        let make = |timeout_us| v1::RoomRequest { timeout_us };
+        let room = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            or_default(recognisers(c).room(r).await)
+        });
+        Ok(Some(room.await?.bytes).filter(|bytes| *bytes > 0))
+    }
+
     /// Those of a version's files that must be sent with [`Client::put_version_file`].
     pub async fn missing_version_files(&self, digests: &[String]) -> Result<Vec<String>, ClientError> {
         let mut missing = Vec::new();
@@ -28,11 +38,33 @@ impl Client {
 
     /// Stores a file of a version. `digest` is its sha256 in hex.
     pub async fn put_version_file(&self, digest: &str, content: Bytes) -> Result<(), ClientError> {
-        let make = |_| messages(digest, &content);
-        let put = self.call(Idempotent::Yes, self.file_limits(), make, |c, r| async {
+        let make = |_| Upload::new(digest, &content);
+        let put = self.call(Idempotent::Yes, self.part_limits(), make, |c, r| async {
             recognisers(c).put(r).await
         });
         put.await.map(drop)
+    }
+
+    /// A signed address in S3 to which that file can be sent with HTTP's `PUT` instead. `None` if it must go through a
+    /// server.
+    pub async fn version_file_put_url(
+        &self,
+        digest: &str,
+    ) -> Result<Option<v1::VersionFileUrlReply>, ClientError> {
+        let make = |_| v1::PutUrlRequest {
+            digest: digest.to_owned(),
+        };
+        let signed = self.call(Idempotent::Yes, self.part_limits(), make, |c, r| async {
+            or_default(recognisers(c).put_url(r).await)
+        });
+        Ok(Some(signed.await?).filter(|signed| !signed.url.is_empty()))
+    }
+
+    fn part_limits(&self) -> Limits {
+        Limits {
+            call: VERSION_PART_TIMEOUT,
+            ..self.file_limits()
+        }
     }
 
     /// Records a version whose files are stored, and opens its trial.
@@ -87,6 +119,14 @@ impl Client {
             recognisers(c).delete(r).await
         })
         .await
+    }
+}
+
+/// An empty answer from a server that is too old for the call.
+fn or_default<A: Default>(answer: Result<Response<A>, Status>) -> Result<Response<A>, Status> {
+    match answer {
+        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(A::default())),
+        answer => answer,
     }
 }
 

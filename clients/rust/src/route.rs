@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rand::seq::IteratorRandom as _;
+use rebound_progress::Progress;
 use rebound_proto::SERVERS_KEY;
 use rebound_tls::{Security, root_cause};
 use tonic::metadata::MetadataMap;
@@ -42,6 +43,14 @@ pub(super) struct Target {
     pub relay: Option<String>,
 }
 
+/// An open connection to a server.
+#[derive(Clone, Debug)]
+pub(super) struct Connection {
+    pub channel: Channel,
+    /// When it last carried data, for any call.
+    pub progress: Progress,
+}
+
 #[derive(Debug, Default)]
 struct State {
     target: Target,
@@ -51,7 +60,7 @@ struct State {
     /// fails, the search goes on after this address.
     last: usize,
     known: Addresses,
-    channels: BTreeMap<String, Channel>,
+    channels: BTreeMap<String, Connection>,
 }
 
 impl Target {
@@ -170,19 +179,19 @@ impl Route {
 
     /// A connection for a call to the one server at `address`: to itself, or else to a load balancer in front of it.
     pub async fn reach(&self, address: &str, limit: Duration) -> Result<(Target, Channel), String> {
-        let why = match self.channel(address, limit).await {
-            Ok(channel) => return Ok((Target::direct(address), channel)),
+        let why = match self.connection(address, limit, 1).await {
+            Ok(connection) => return Ok((Target::direct(address), connection.channel)),
             Err(why) => why,
         };
         let Some(balancer) = self.balancer_before(address) else {
             return Err(why);
         };
-        let channel = self.channel(&balancer, limit).await.map_err(|_| why)?;
+        let connection = self.connection(&balancer, limit, 1).await.map_err(|_| why)?;
         let target = Target {
             address: balancer,
             relay: Some(address.to_owned()),
         };
-        Ok((target, channel))
+        Ok((target, connection.channel))
     }
 
     /// A load balancer through which calls can reach the member at `address`.
@@ -192,18 +201,26 @@ impl Route {
         known.balancers.first().filter(|_| is_member).cloned()
     }
 
-    /// A connection to the server at `address`; opens one if needed. If this fails, no request was sent.
-    pub async fn channel(&self, address: &str, limit: Duration) -> Result<Channel, String> {
-        if let Some(channel) = self.lock().channels.get(address) {
-            return Ok(channel.clone());
+    /// A connection to the server at `address`; opens one if needed. If this fails, no request was sent. The usual wait
+    /// for a connection is multiplied by `patience`, up to `limit`.
+    pub async fn connection(
+        &self,
+        address: &str,
+        limit: Duration,
+        patience: u32,
+    ) -> Result<Connection, String> {
+        if let Some(connection) = self.lock().channels.get(address) {
+            return Ok(connection.clone());
         }
         let longest = self
             .balancer_before(address)
             .filter(|_| !self.servers.iter().any(|one| one == address))
-            .map_or(CONNECT_TIMEOUT, |_| DIRECT_TIMEOUT);
-        let channel = connect(address, limit.min(longest), &self.security).await?;
-        self.lock().channels.insert(address.to_string(), channel.clone());
-        Ok(channel)
+            .map_or(CONNECT_TIMEOUT * patience, |_| DIRECT_TIMEOUT);
+        let connection = connect(address, limit.min(longest), &self.security).await?;
+        self.lock()
+            .channels
+            .insert(address.to_string(), connection.clone());
+        Ok(connection)
     }
 
     /// Forgets the connection to a server, so that the next call opens a new one.
@@ -217,13 +234,16 @@ impl Route {
     }
 }
 
-async fn connect(address: &str, limit: Duration, security: &Security) -> Result<Channel, String> {
+async fn connect(address: &str, limit: Duration, security: &Security) -> Result<Connection, String> {
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|_| "not an address".to_string())?;
-    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true);
-    let connecting = rebound_tls::connect(&endpoint, security, None);
+    let endpoint = endpoint
+        .connect_timeout(limit.max(CONNECT_TIMEOUT))
+        .tcp_nodelay(true);
+    let progress = Progress::default();
+    let connecting = rebound_tls::connect_with_progress(&endpoint, security, None, progress.clone());
     match tokio::time::timeout(limit, connecting).await {
-        Ok(Ok(channel)) => Ok(channel),
+        Ok(Ok(channel)) => Ok(Connection { channel, progress }),
         Ok(Err(error)) => Err(root_cause(&error)),
         Err(_) => Err("no connection in time".into()),
     }

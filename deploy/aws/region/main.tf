@@ -14,17 +14,19 @@ locals {
     { for one in data.aws_subnet.own : one.availability_zone_id => one.id... },
   )
 
-  # The size of the largest image's root disk, in GiB.
-  image_gib = max(1, flatten([
-    for image in data.aws_ami.own : [
+  # The size of each image's root disk in GiB, and the largest for machines without and with a GPU.
+  root_gib = {
+    for key, image in data.aws_ami.own : key => max(1, [
       for disk in image.block_device_mappings : tonumber(disk.ebs.volume_size)
       if disk.device_name == image.root_device_name && can(tonumber(disk.ebs.volume_size))
-    ]
-  ])...)
+    ]...)
+  }
+  image_gib     = max(1, [for arch in keys(var.images) : local.root_gib[arch]]...)
+  gpu_image_gib = max(1, [for arch in keys(var.gpu_images) : local.root_gib["gpu ${arch}"]]...)
 }
 
 data "aws_ami" "own" {
-  for_each = var.images
+  for_each = merge(var.images, { for arch, id in var.gpu_images : "gpu ${arch}" => id })
   region   = var.region
 
   # EC2 hides another account's deprecated image from filters. It still starts.
@@ -37,7 +39,7 @@ data "aws_ami" "own" {
 
   lifecycle {
     postcondition {
-      condition     = self.architecture == each.key
+      condition     = self.architecture == trimprefix(each.key, "gpu ")
       error_message = "${each.value} is an image for ${self.architecture}. Write it as ${self.architecture} = \"${each.value}\"."
     }
   }
@@ -120,6 +122,7 @@ resource "aws_launch_template" "worker" {
     ebs {
       volume_type           = "gp3"
       volume_size           = var.common.disk_gib
+      throughput            = var.common.disk_mib_s
       encrypted             = true
       delete_on_termination = true
     }

@@ -3,6 +3,11 @@ output "template" {
   value       = { id = aws_launch_template.worker.id, version = aws_launch_template.worker.latest_version }
 }
 
+output "gpu" {
+  description = "What machines with a GPU start from, as a server's file has it; null without such images. Their disks have `disk_gib` beside the image."
+  value       = length(var.gpu_images) == 0 ? null : { images = var.gpu_images, device = local.roots[0], disk_gib = local.gpu_image_gib + var.common.disk_gib }
+}
+
 output "security_group" {
   description = "The workers' security group."
   value       = aws_security_group.worker.id

@@ -8,6 +8,11 @@ variable "images" {
   type        = map(string)
 }
 
+variable "gpu_images" {
+  description = "Images for machines with a GPU, by architecture."
+  type        = map(string)
+}
+
 variable "subnets" {
   description = "Existing subnets: one for each zone, all in one VPC. None with `network`."
   type        = set(string)
@@ -26,14 +31,15 @@ variable "user_data" {
 variable "common" {
   description = "What is the same in all regions."
   type = object({
-    account   = string
-    cluster   = string
-    disk_gib  = number
-    keys      = set(string)
-    notices   = bool
-    partition = string
-    tags      = map(string)
-    ways      = map(object({ network = string, port = number }))
+    account    = string
+    cluster    = string
+    disk_gib   = number
+    disk_mib_s = number
+    keys       = set(string)
+    notices    = bool
+    partition  = string
+    tags       = map(string)
+    ways       = map(object({ network = string, port = number }))
   })
 }
 

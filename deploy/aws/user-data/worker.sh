@@ -82,7 +82,7 @@ market=$(ask instance-life-cycle)
 # Only an image with NVIDIA's driver has GPUs. Listing them also makes their devices.
 gpus=$(nvidia-smi --list-gpus 2>/dev/null | grep -c '^GPU' || true)
 if [ "$gpus" = 0 ] && grep -qs 0x10de /sys/bus/pci/devices/*/vendor; then
-  echo "rebound: this machine has a GPU, but its image has no driver for it, so it offers none"
+  echo "rebound: this machine has a GPU, but its image has no driver for it, so it offers none; see gpu_workers"
 fi
 
 # The agent joins under the machine's instance id, by which the servers recognise the machine.

@@ -50,6 +50,8 @@ pub fn regions(market: &SimMarket) -> Result<Vec<Region>, String> {
             subnets: BTreeMap::new(),
             notices: String::new(),
             public_addresses: None,
+            disk_gib: None,
+            gpu: None,
         });
         region.subnets.insert(pool.zone_id.clone(), subnet(&pool.zone_id));
     }

@@ -1,12 +1,12 @@
 //! Runs a recogniser on this machine as an agent does, in a process `rebound-agent recognise`. Start with
 //! [`Process::start`].
 
-use std::io::BufReader;
 use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::Command;
 
-use rebound_agent_protocol::frame::{self, Action, FromChild, MAX_RESULT_BYTES, Outcome, Request};
+use rebound_agent_protocol::frame::{Action, MAX_RESULT_BYTES, Outcome, Request};
 use rebound_agent_protocol::manifest::Manifest;
+use rebound_agent_protocol::process;
 use rebound_agent_protocol::usage::Usage;
 use rebound_console::exit::Failure;
 use rebound_console::sibling;
@@ -14,9 +14,7 @@ use rebound_console::sibling;
 /// A recogniser's process with one thread. It ends when this is dropped.
 pub struct Process {
     pub manifest: Manifest,
-    child: Child,
-    requests: ChildStdin,
-    replies: BufReader<ChildStdout>,
+    child: process::Process,
 }
 
 impl Process {
@@ -25,29 +23,15 @@ impl Process {
         let manifest =
             Manifest::load(folder).map_err(|error| Failure::usage(error.to_string()).at("--recogniser"))?;
         let program = sibling::program("rebound-agent")?;
-        let failed = |error: &dyn std::fmt::Display| {
-            Failure::failed(format!("cannot run {}: {error}", program.display()))
-        };
-        let mut command = Command::new(&program);
-        command.args(["recognise", "--recogniser"]).arg(folder);
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut child = child.map_err(|error| failed(&error))?;
-        let (requests, replies) = child
-            .stdin
-            .take()
-            .zip(child.stdout.take())
-            .ok_or_else(|| failed(&"it has no pipes"))?;
-        let mut process = Process {
-            manifest,
-            child,
-            requests,
-            replies: BufReader::new(replies),
-        };
-        match frame::read(&mut process.replies) {
-            Ok(Some(FromChild::Ready { .. })) => Ok(process),
-            Ok(Some(FromChild::Fatal { message, .. })) => Err(Failure::failed(message)),
-            _ => Err(failed(&"it ended before the recogniser was ready")),
-        }
+        let child = process::Process::start(
+            Command::new(&program)
+                .args(["recognise", "--recogniser"])
+                .arg(folder),
+        );
+        let mut child =
+            child.map_err(|error| Failure::failed(format!("cannot run {}: {error}", program.display())))?;
+        child.load().map_err(|error| Failure::failed(error.message))?;
+        Ok(Process { manifest, child })
     }
 
     /// Lets the recogniser work on one photo or picture. Fails only if the process has ended.
@@ -65,25 +49,17 @@ impl Process {
             parameters: String::new(),
             task: Default::default(),
         };
-        match frame::write(&mut self.requests, &request).and_then(|()| frame::read(&mut self.replies)) {
-            Ok(Some(FromChild::Reply(reply))) => Ok(reply.outcome),
-            _ => Err(Failure::failed(format!(
+        let ended = || {
+            Failure::failed(format!(
                 "the recogniser ended while it worked on {}",
                 path.display()
-            ))),
-        }
+            ))
+        };
+        Ok(self.child.request(&request).ok_or_else(ended)?.outcome)
     }
 
     /// The processor time of the process and of its programs that have ended, in ms; `None` if Linux does not tell it.
     pub fn processor_ms(&self) -> Option<f64> {
         Usage::of(self.child.id()).map(|used| used.cpu().as_millis() as f64)
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both fail only if the process is gone already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use rebound_progress::{Connection, Progress};
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
@@ -54,12 +55,26 @@ pub async fn connect(
     security: &Security,
     server: Option<u64>,
 ) -> Result<Channel, Error> {
+    connect_with_progress(endpoint, security, server, Progress::default()).await
+}
+
+/// Like [`connect`]. The connection notes in `progress` when it carries data.
+pub async fn connect_with_progress(
+    endpoint: &Endpoint,
+    security: &Security,
+    server: Option<u64>,
+    progress: Progress,
+) -> Result<Channel, Error> {
     let (mut endpoint, security) = (endpoint.clone(), security.clone());
     if proxy::for_server(endpoint.uri()).is_some() {
         endpoint = endpoint.connect_timeout(PROXY_TIMEOUT);
     }
     endpoint
-        .connect_with_connector(Connector { security, server })
+        .connect_with_connector(Connector {
+            security,
+            server,
+            progress,
+        })
         .await
 }
 
@@ -73,20 +88,24 @@ pub fn is_distrust(error: &(dyn std::error::Error + 'static)) -> bool {
 struct Connector {
     security: Security,
     server: Option<u64>,
+    progress: Progress,
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<Stream>;
+    type Response = TokioIo<Connection<Stream>>;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<TokioIo<Stream>>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let (security, server) = (self.security.clone(), self.server);
-        Box::pin(async move { dial(&uri, &security, server).await.map(TokioIo::new) })
+        let (security, server, progress) = (self.security.clone(), self.server, self.progress.clone());
+        Box::pin(async move {
+            let stream = dial(&uri, &security, server).await?;
+            Ok(TokioIo::new(progress.connection(stream)))
+        })
     }
 }
 

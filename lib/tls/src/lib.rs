@@ -28,7 +28,7 @@ pub use accept::{Proof, Protocol, accept};
 pub use authority::{Authority, Request, SignError};
 pub use certificate::{Certificate, REPLACED, Refusal, expiry, fingerprint};
 #[cfg(feature = "grpc")]
-pub use connect::{Security, connect, is_distrust};
+pub use connect::{Security, connect, connect_with_progress, is_distrust};
 pub use credentials::{Credentials, CredentialsError, Trust};
 #[cfg(feature = "grpc")]
 pub use enrol::{EnrolError, Enrolled, WorkerClaims, enrol, renew, root_cause};

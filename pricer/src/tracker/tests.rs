@@ -44,12 +44,38 @@ fn what_a_cluster_learnt_counts_once_and_for_more_than_files() {
     );
     let need = Need::new("shelf-text", SLOT_MIB);
     let facts = Catalogue::built_in().unwrap().spec("c5.large").unwrap();
-    let speed = tracker
-        .setup
-        .throughputs
-        .speed(&need, "c5.large", &facts)
-        .unwrap();
+    let speed = tracker.throughputs.speed(&need, "c5.large", &facts).unwrap();
     assert_eq!((speed.us_per_photo, speed.cap()), (400_000, None));
+}
+
+#[test]
+fn a_version_starts_from_its_own_time_and_is_ranked_only_while_it_has_photos() {
+    let mut setup = MarketSetup::default();
+    setup.throughputs.record("mine", "c6i.large", 1, 1_000).unwrap();
+    let mut tracker = MarketTracker::new(setup).unwrap();
+    let mut learnt = Experience {
+        demand: Vec::from(["mine", "mine@02"].map(|name| (name.to_owned(), Resources::default()))),
+        first_speeds: BTreeMap::from([("mine".to_owned(), 8_000), ("mine@02".to_owned(), 60_000)]),
+        ..Experience::default()
+    };
+    let mut speeds = |learnt: &Experience| {
+        tracker.ingest_experience(learnt, Time(0));
+        let facts = tracker.catalogue.spec("c6i.large").unwrap();
+        let speed = |need| {
+            let all = tracker.throughputs.extrapolated(need, need, &tracker.catalogue);
+            all.speed(need, "c6i.large", &facts).unwrap().us_per_photo
+        };
+        Vec::from_iter(tracker.needs.values().map(speed))
+    };
+    // The type has two slots.
+    assert_eq!(speeds(&learnt), [4_000, 30_000]);
+    learnt
+        .speeds
+        .push(("mine@02".to_owned(), "c6i.large".to_owned(), 45_000));
+    assert_eq!(speeds(&learnt), [4_000, 45_000]);
+    learnt.demand.pop();
+    learnt.first_speeds.clear();
+    assert_eq!(speeds(&learnt), [1_000]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use aws_config::retry::RetryConfig;
+use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region, SdkConfig};
 use aws_credential_types::Credentials;
@@ -11,7 +12,7 @@ use aws_smithy_http_client::proxy::ProxyConfig;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use aws_smithy_http_client::{Builder, Connector, tls};
 
-/// Time limit of one request to AWS.
+/// Time limit of one request to AWS, and the longest silence while an object is sent or received.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The proxy for calls to AWS. Only calls with TLS use it, so the metadata service is always asked directly.
@@ -84,10 +85,13 @@ impl Access {
         let timeouts = TimeoutConfig::builder()
             .operation_timeout(REQUEST_TIMEOUT)
             .build();
+        // Uploads have a watch of their own, which also covers the wait for the answer.
+        let stalls = StalledStreamProtectionConfig::enabled().upload_enabled(false);
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
             .http_client(http)
             .retry_config(RetryConfig::disabled())
             .timeout_config(timeouts)
+            .stalled_stream_protection(stalls.grace_period(REQUEST_TIMEOUT).build())
             .region(Region::new(region.to_owned()));
         if let Some(endpoint) = &self.endpoint {
             loader = loader.endpoint_url(endpoint);

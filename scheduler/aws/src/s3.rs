@@ -6,13 +6,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use aws_sdk_s3::Client;
-use aws_sdk_s3::config::timeout::TimeoutConfig;
 use aws_sdk_s3::error::ProvideErrorMetadata as _;
 use aws_sdk_s3::presigning::PresigningConfig;
 use aws_sdk_s3::primitives::ByteStream;
 use aws_sdk_s3::types::ChecksumMode;
 use aws_smithy_checksums::ChecksumAlgorithm;
 use aws_smithy_checksums::http::{CHECKSUM_ALGORITHMS_IN_PRIORITY_ORDER, HttpChecksum};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 
 use crate::{Access, AwsError, chain};
@@ -20,32 +20,16 @@ use crate::{Access, AwsError, chain};
 mod account;
 mod objects;
 mod small;
+mod uploads;
 
 pub use objects::Content;
 
 /// How long a presigned URL is valid; the request must begin in this time.
 const GOOD_FOR: Duration = Duration::from_secs(300);
-/// Time limit for sending an empty object.
-const UPLOAD_TIMEOUT_MIN: Duration = Duration::from_secs(20);
-/// The limit grows by a second for this many bytes.
-const UPLOAD_BYTES_PER_S: u64 = 128 * 1024;
-/// It grows no further. The largest object, 256 MiB, then needs 4 Mbit/s.
-const UPLOAD_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of S3 buckets whose region is cached.
 const BUCKETS_MAX: usize = 1_024;
 /// The response header in which S3 names a bucket's region when a request went to another region.
 pub const REGION_HEADER: &str = "x-amz-bucket-region";
-
-/// Time limit for sending an object of this size.
-pub fn upload_timeout(bytes: u64) -> Duration {
-    UPLOAD_TIMEOUT_MAX.min(UPLOAD_TIMEOUT_MIN + Duration::from_secs(bytes / UPLOAD_BYTES_PER_S))
-}
-
-/// Settings for a request that sends an object of this size.
-fn for_upload(bytes: u64) -> aws_sdk_s3::config::Builder {
-    let timeouts = TimeoutConfig::builder().operation_timeout(upload_timeout(bytes));
-    aws_sdk_s3::Config::builder().timeout_config(timeouts.build())
-}
 
 /// Splits `s3://bucket/key`. The key is taken literally, whatever characters it contains.
 pub fn parse(uri: &str) -> Option<(&str, &str)> {
@@ -78,7 +62,7 @@ pub fn key_and_version(named: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// A presigned request: anyone who has it can download one S3 object for a while, without credentials.
+/// A presigned request: anyone who has it can download or store one S3 object for a while, without credentials.
 #[derive(Clone, Debug)]
 pub struct PresignedRequest {
     /// The object's presigned URL.
@@ -87,6 +71,21 @@ pub struct PresignedRequest {
     pub headers: Vec<(String, String)>,
     /// The AWS region that the request goes to.
     pub region: String,
+}
+
+impl PresignedRequest {
+    fn of(request: aws_sdk_s3::presigning::PresignedRequest, region: String) -> PresignedRequest {
+        let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        PresignedRequest {
+            url: request.uri().to_owned(),
+            headers: request.headers().map(owned).collect(),
+            region,
+        }
+    }
+}
+
+fn good_for() -> Result<PresigningConfig, AwsError> {
+    PresigningConfig::expires_in(GOOD_FOR).map_err(|error| AwsError::Refused(error.to_string()))
 }
 
 /// Compares S3's checksum of an object with that of the received bytes.
@@ -148,21 +147,34 @@ impl Buckets {
     /// Why the request cannot be signed. Usually there are no credentials.
     pub async fn url(&self, bucket: &str, key: &str) -> Result<PresignedRequest, AwsError> {
         let region = self.region(bucket);
-        let client = self.client(&region).await;
-        let good =
-            PresigningConfig::expires_in(GOOD_FOR).map_err(|error| AwsError::Refused(error.to_string()))?;
         let (key, version) = key_and_version(key);
-        let request = client.get_object().bucket(bucket).key(key);
+        let request = self.client(&region).await.get_object().bucket(bucket).key(key);
         let request = request.set_version_id(version.map(str::to_owned));
         let request = request.checksum_mode(ChecksumMode::Enabled);
-        let request = request.presigned(good).await;
-        let request = request?;
-        let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
-        Ok(PresignedRequest {
-            url: request.uri().to_owned(),
-            headers: request.headers().map(owned).collect(),
+        Ok(PresignedRequest::of(
+            request.presigned(good_for()?).await?,
             region,
-        })
+        ))
+    }
+
+    /// Presigns a request that stores an object. S3 takes only the content that has this SHA-256.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Buckets::url`].
+    pub async fn put_url(
+        &self,
+        bucket: &str,
+        key: &str,
+        sha256: &[u8; 32],
+    ) -> Result<PresignedRequest, AwsError> {
+        let region = self.region(bucket);
+        let request = self.client(&region).await.put_object().bucket(bucket).key(key);
+        let request = request.checksum_sha256(BASE64_STANDARD.encode(sha256));
+        Ok(PresignedRequest::of(
+            request.presigned(good_for()?).await?,
+            region,
+        ))
     }
 
     /// Uploads an object with its checksum and returns `None`. If the key already exists, returns the existing object
@@ -272,6 +284,23 @@ mod tests {
         buckets.set_region("shelf", "us-east-1");
         let url = buckets.url("shelf", "a b.jpg").await.expect("it has keys").url;
         assert!(url.contains("us-east-1"), "{url}");
+    }
+
+    #[tokio::test]
+    async fn an_address_for_storing_takes_only_one_content() {
+        let keys = Some(("id".to_owned(), "secret".to_owned()));
+        let buckets = Buckets::new("eu-west-1", Access { endpoint: None, keys });
+        let signed = buckets
+            .put_url("shelf", "a", &[0; 32])
+            .await
+            .expect("it has keys");
+        let sum = ("x-amz-checksum-sha256".to_owned(), "A".repeat(43) + "=");
+        assert_eq!(signed.headers, [sum]);
+        assert!(
+            signed.url.contains("SignedHeaders=host%3Bx-amz-checksum-sha256&"),
+            "{}",
+            signed.url
+        );
     }
 
     #[test]

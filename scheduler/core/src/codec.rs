@@ -24,8 +24,11 @@ fn platform_in(wire: v1::Platform) -> Platform {
         v1::Arch::X8664 => Some(Arch::X86),
         v1::Arch::Arm64 => Some(Arch::Arm),
     };
-    let sandbox = wire.sandbox;
-    Platform { arch, sandbox }
+    Platform {
+        arch,
+        sandbox: wire.sandbox,
+        disk_mib: wire.disk_mib,
+    }
 }
 
 fn platform_out(own: Platform) -> v1::Platform {
@@ -37,6 +40,7 @@ fn platform_out(own: Platform) -> v1::Platform {
     v1::Platform {
         arch: arch.into(),
         sandbox: own.sandbox,
+        disk_mib: own.disk_mib,
     }
 }
 

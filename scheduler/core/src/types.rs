@@ -289,6 +289,9 @@ pub struct Platform {
     pub arch: Option<Arch>,
     /// The worker can run programs in a sandbox, or the version has a program.
     pub sandbox: bool,
+    /// The free space of a worker's disk when its agent started, in MiB; 0: unknown. Always 0 for a version.
+    #[serde(default, with = "Added::<17, 1>")]
+    pub disk_mib: u32,
 }
 
 impl Platform {

@@ -99,10 +99,12 @@ pub const WHOLE_SHELF: u16 = 16;
 pub const PEOPLE: u16 = 16;
 /// From this version on, a job pays for its attempts on a machine that the cloud does not list as running yet.
 pub const UNLISTED_COST: u16 = 16;
+/// From this version on, each pushed version has speeds of its own, and workers say how much room their disks have.
+pub const VERSION_SPEEDS: u16 = 17;
 
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 17;
+pub const NEXT: u16 = 18;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

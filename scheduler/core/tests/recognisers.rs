@@ -2,13 +2,14 @@
 
 use rebound_core::command::*;
 use rebound_core::event::Cause;
-use rebound_core::plan::{Assign, AssignReason, Plan};
+use rebound_core::plan::{Assign, AssignReason, Need, Plan};
 use rebound_core::records::{Row, RowsBuilder};
 use rebound_core::reply::Reply;
+use rebound_core::state::State;
 use rebound_core::state::recognisers::{ALL, NewVersion, RecogniserCommand, Status, Version};
 use rebound_core::state::visits::VISIT_LABEL;
 use rebound_core::types::*;
-use rebound_core::version::PUSH;
+use rebound_core::version::{PUSH, VERSION_SPEEDS};
 
 use crate::harness::Run;
 
@@ -239,4 +240,52 @@ fn a_job_gets_the_resources_of_its_manifest() {
         let job = story.open(recogniser, None).unwrap();
         assert_eq!(story.spec(job).resources, MEMORY, "{recogniser}");
     }
+}
+
+#[test]
+fn each_version_has_its_own_speeds_and_the_one_for_all_stands_for_the_name() {
+    let mut story = Story::new();
+    story.proven(1);
+    story.proven(2);
+    let jobs = [1, 2].map(|version| story.open(&label(version), None).unwrap());
+    let names = |story: &Story| {
+        let state = &story.run.state;
+        jobs.map(|job| {
+            [State::measured_name, State::market_name].map(|name| name(state, story.spec(job)).to_owned())
+        })
+    };
+    assert_eq!(names(&story), [["mine"; 2]; 2]);
+    story
+        .run
+        .apply(Command::FinalizeUpgrade { to: VERSION_SPEEDS })
+        .unwrap();
+    assert_eq!(names(&story), [[label(1), label(1)], [label(2), "mine".into()]]);
+    let needs = crate::expected::seen(&story.run).needs;
+    assert_eq!(
+        Vec::from_iter(needs.iter().map(Need::market_name)),
+        [&label(1), "mine"]
+    );
+}
+
+#[test]
+fn a_later_push_brings_what_the_first_one_has_not_measured() {
+    let mut story = Story::new();
+    story
+        .run
+        .apply(Command::FinalizeUpgrade { to: VERSION_SPEEDS })
+        .unwrap();
+    story.proven(1);
+    assert!(story.is_taken(RecogniserCommand::Push(NewVersion {
+        id: [1; 32],
+        name: "mine".into(),
+        resources: Resources {
+            memory_mib: 3_500,
+            ..MEMORY
+        },
+        photo_us: 70_000,
+        ..NewVersion::default()
+    })));
+    story.push(1, ALL);
+    let version = story.version(1);
+    assert_eq!((version.photo_us, version.resources.memory_mib), (70_000, 3_500));
 }

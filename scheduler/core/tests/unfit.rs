@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use rebound_core::command::{AheadReason, Command, Open, Scale, Spec};
 use rebound_core::leader::{Leader, fleet};
-use rebound_core::plan::{Fleet, capacity};
+use rebound_core::plan::{Fleet, Speed, capacity};
 use rebound_core::records::Photos;
-use rebound_core::state::Doubts;
+use rebound_core::state::{Doubts, Part};
 use rebound_core::types::*;
 use rebound_core::version::HEALTH;
 
 use crate::expected::{roomy, run_at};
-use crate::harness::{MINUTE, Run, pool};
+use crate::harness::{MINUTE, Run, TYPE, pool};
 
 /// A cluster with one photo that needs this much memory. Its agents offer 4 000 MiB.
 fn waiting(memory_mib: u32) -> Run {
@@ -20,13 +20,18 @@ fn waiting(memory_mib: u32) -> Run {
 }
 
 fn waiting_for(recogniser: &str, memory_mib: u32) -> Run {
+    let resources = Resources {
+        memory_mib,
+        ..Resources::default()
+    };
+    waiting_with(recogniser, resources)
+}
+
+fn waiting_with(recogniser: &str, resources: Resources) -> Run {
     let mut run = run_at(HEALTH, roomy);
     let spec = Spec {
         recogniser: recogniser.into(),
-        resources: Resources {
-            memory_mib,
-            ..Resources::default()
-        },
+        resources,
         ..Spec::default()
     };
     let photos = Photos::from_iter(["file:///1.jpg".to_owned()]);
@@ -144,6 +149,60 @@ fn a_job_with_an_unknown_recogniser_buys_three_machines_and_leaves_no_doubt() {
             (tries == 3, tries == 3)
         );
     }
+}
+
+#[test]
+fn a_gpu_without_its_driver_counts_against_its_family_and_after_three_tries_against_the_image() {
+    let gpu = Resources {
+        gpus: 1,
+        ..Resources::default()
+    };
+    let mut rounds = Rounds::new(waiting_with("noop", gpu));
+    let market = Arc::make_mut(&mut rounds.leader.market);
+    let quote = market.pools.get_mut(&pool()).unwrap();
+    quote.resources = Resources {
+        milli_cpu: 2_000,
+        gpus: 1,
+        ..quote.resources
+    };
+    let (other, quote) = (
+        Pool {
+            instance_type: "g5.xlarge".into(),
+            ..pool()
+        },
+        quote.clone(),
+    );
+    market.pools.insert(other.clone(), quote);
+    let speeds = market.speeds.get_mut("noop").unwrap();
+    let speed = speeds[&pool()];
+    speeds.insert(
+        other,
+        Speed {
+            machine: MicroUsd(3 * speed.machine.0),
+            ..speed
+        },
+    );
+    let bought = |plan: Scale| Some(plan.buy.first()?.wanted.choices[0].instance_type.clone());
+    assert_eq!(bought(rounds.after(1).1).as_deref(), Some(TYPE));
+    for expected in [Some("g5.xlarge"), Some("g5.xlarge"), None] {
+        // Its agent offers no GPU.
+        rounds.run.machines(1);
+        let (fleet, plan) = rounds.after(1);
+        assert_eq!(bought(plan).as_deref(), expected);
+        assert!(
+            fleet
+                .control
+                .doubts
+                .0
+                .keys()
+                .all(|part| matches!(part, Part::Family(_) | Part::Pool(_)))
+        );
+    }
+    rounds.run.apply(Command::Thaw).unwrap();
+    assert!(
+        bought(rounds.after(1).1).is_some(),
+        "the operator has mended the image"
+    );
 }
 
 #[test]

@@ -25,6 +25,18 @@ pub struct PreviousTemplate {
     pub images: BTreeMap<Arch, String>,
 }
 
+/// What machines with a GPU start from. Images with NVIDIA's driver are large, and other workers should not pay for that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GpuImages {
+    /// The machine image for each architecture. Generations do not change it.
+    pub images: BTreeMap<Arch, String>,
+    /// The name of the root disk in the launch template and in these images, such as `/dev/xvda`.
+    pub device: String,
+    /// The size of that disk on machines with a GPU, in GiB.
+    pub disk_gib: u16,
+}
+
 /// A region where machines are bought, and the resources that launches use there. Calls to EC2 name these resources
 /// explicitly, so that later changes in the account cannot alter a launch that was already decided.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +69,12 @@ pub struct Region {
     /// False if machines in these subnets get no public IPv4 address. The books then charge for none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_addresses: Option<bool>,
+    /// The size of the disk in the launch template, in GiB. With it, `push` refuses a version that would not fit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_gib: Option<u32>,
+    /// The images of machines with a GPU. Without one for their architecture, they start from `images`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu: Option<GpuImages>,
 }
 
 impl Region {
@@ -153,6 +171,15 @@ impl Region {
                 format!("has {image:?}: an image's id is as \"ami-0abc\""),
             ));
         }
+        if let Some(gpu) = &self.gpu
+            && (!gpu.images.values().all(|image| is_image(&image))
+                || gpu.device.is_empty()
+                || gpu.disk_gib == 0)
+        {
+            let why =
+                "write as { images = { x86_64 = \"ami-0abc\" }, device = \"/dev/xvda\", disk_gib = 100 }";
+            return Some(("gpu", why.to_owned()));
+        }
         if let Some(before) = &self.before {
             let is_other = self.generation.is_some_and(|last| last != before.generation);
             let has_images =
@@ -223,6 +250,8 @@ mod tests {
             subnets: [("euw1-az1".to_owned(), "subnet-0a".to_owned())].into(),
             notices: String::new(),
             public_addresses: None,
+            disk_gib: None,
+            gpu: None,
         }
     }
 

@@ -40,7 +40,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(600);
 pub struct Inventories {
     documents: DocumentStore,
     files: Arc<dyn FileStore>,
-    account: Arc<dyn Account>,
+    pub(crate) account: Arc<dyn Account>,
     /// The last survey and when it ended. Held during a survey, so that callers share one.
     last: Mutex<Option<(Instant, Survey)>>,
 }

@@ -3,8 +3,9 @@
 //! The files of all versions lie in one environment of the file store, so versions share their equal layers.
 
 use rebound_core::codec::recognisers as codec;
-use rebound_core::query::{GetHeldVersion, ListVersionFiles, ListVersions};
+use rebound_core::query::{GetHeldVersion, ListDisks, ListVersionFiles, ListVersions};
 use rebound_core::state::recognisers::{Contents, RecogniserCommand};
+use rebound_core::version::VERSION_SPEEDS;
 use rebound_proto::v1;
 
 use crate::authz::{ADMIN, OVERVIEW, Rule};
@@ -15,11 +16,16 @@ use crate::error::ApiError;
 use crate::files::{Upload, VERSIONS, missing_in, proven, put_into};
 use crate::service::Service;
 
+/// What the stock image takes of a bought worker's disk at least, in GiB.
+const IMAGE_GIB: u32 = 2;
+
 calls! {
     /// The calls about versions. Pushed code runs on shared workers, so only admins push and choose it.
     Recognisers(Service);
+    "Recognisers/Room", ADMIN => room(v1::RoomRequest) -> v1::RoomReply;
     "Recognisers/Missing", ADMIN => missing(v1::MissingFilesRequest) -> v1::MissingFilesReply;
     "Recognisers/Put", ADMIN => put(Upload) -> v1::PutFileReply;
+    "Recognisers/PutUrl", ADMIN => put_url(v1::PutUrlRequest) -> v1::VersionFileUrlReply;
     "Recognisers/Push", ADMIN => push(v1::PushRequest) -> v1::VersionReply;
     "Recognisers/List", OVERVIEW => list(v1::VersionsRequest) -> v1::VersionsReply;
     "Recognisers/Use", ADMIN => r#use(v1::UseVersionRequest) -> v1::VersionReply;
@@ -42,6 +48,20 @@ impl Service {
     }
 }
 
+async fn room(
+    service: &Service,
+    call: &CallContext,
+    request: v1::RoomRequest,
+) -> Result<v1::RoomReply, ApiError> {
+    let mut disks = service.read(call, request.timeout_us, ListDisks).await?;
+    let bought = service.inventories.account.worker_disks().into_iter();
+    disks.extend(bought.map(|gib| gib.saturating_sub(IMAGE_GIB).saturating_mul(1024)));
+    // A disk of unknown size may be the largest.
+    let mib = disks.last().filter(|_| !disks.contains(&0));
+    let bytes = mib.map_or(0, |mib| u64::from(*mib) << 20);
+    Ok(v1::RoomReply { bytes })
+}
+
 async fn missing(
     service: &Service,
     _: &CallContext,
@@ -54,12 +74,25 @@ async fn put(service: &Service, _: &CallContext, request: Upload) -> Result<v1::
     put_into(service, VERSIONS, request).await
 }
 
+async fn put_url(
+    service: &Service,
+    _: &CallContext,
+    request: v1::PutUrlRequest,
+) -> Result<v1::VersionFileUrlReply, ApiError> {
+    service.must_lead()?;
+    let name = Name::new(VERSIONS, request.digest.parse()?)?;
+    Ok(service.files.put_url(&name).await?.unwrap_or_default())
+}
+
 async fn push(
     service: &Service,
     call: &CallContext,
-    request: v1::PushRequest,
+    mut request: v1::PushRequest,
 ) -> Result<v1::VersionReply, ApiError> {
     service.must_lead()?;
+    if service.users.version() < VERSION_SPEEDS {
+        request.photo_us = 0;
+    }
     let (timeout_us, label) = (request.timeout_us, format!("{}@{}", request.name, request.digest));
     let files = [&request.parts[..], std::slice::from_ref(&request.digest)].concat();
     let command = RecogniserCommand::Push(codec::push(request)?);
@@ -69,6 +102,10 @@ async fn push(
             "parts",
             format!("the file {file} is not stored; put it first"),
         ));
+    }
+    // The backups know nothing of files that went straight to S3.
+    for name in Name::all(VERSIONS, &files)? {
+        service.files.announce(name);
     }
     service.write(call, timeout_us, command).await?;
     find(service, call, timeout_us, &label)

@@ -361,6 +361,15 @@ impl FileStore for Files {
         self.holders()[0].url(name).await
     }
 
+    async fn put_url(&self, name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError> {
+        // Only a file that passes a server ends the alarm about its loss at once.
+        if self.lost().contains_key(name) {
+            return Ok(None);
+        }
+        self.spare(std::slice::from_ref(name)).await;
+        self.holders()[0].put_url(name).await
+    }
+
     async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError> {
         self.fewer_than(1, environment, digests).await
     }

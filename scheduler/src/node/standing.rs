@@ -14,7 +14,7 @@ pub(super) fn recognisers(state: &State) -> Vec<&str> {
     let mut names: Vec<&str> = scheduled.map(|one| one.recogniser.as_str()).collect();
     names.extend(policy.spares.iter().map(|one| one.recogniser.as_str()));
     if policy.foresight == Foresight::Act {
-        names.extend(state.measures.iter().map(|((name, _), _)| name.as_str()));
+        names.extend(state.measures.recognisers());
     }
     if state.wants_canary() {
         names.push(CANARY_RECOGNISER);

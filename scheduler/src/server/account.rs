@@ -95,6 +95,11 @@ fn asleep_hours(hours: &Hours) -> u32 {
 
 #[tonic::async_trait]
 impl Account for ThisAccount {
+    fn worker_disks(&self) -> Vec<u32> {
+        let regions = self.config.cloud.region.iter();
+        regions.map(|region| region.disk_gib.unwrap_or(0)).collect()
+    }
+
     async fn survey(&self, newer: Images) -> Survey {
         let (config, tag) = (&*self.config, self.tag.clone());
         if config.cloud.driver != Driver::Ec2 {
@@ -110,6 +115,7 @@ impl Account for ThisAccount {
             let mut all: Vec<String> = region
                 .images
                 .values()
+                .chain(region.gpu.iter().flat_map(|gpu| gpu.images.values()))
                 .chain(before)
                 .chain(newer)
                 .cloned()

@@ -27,8 +27,10 @@ const HEADERS_BYTES_MAX: u32 = 16 * 1024;
 const PEER_FRAME_BYTES: u32 = 512 * 1024;
 /// HTTP/2 flow-control window of one stream, in bytes.
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
-/// Interval of HTTP/2 pings, and also how long to wait for a reply before the connection is closed.
+/// Interval of HTTP/2 pings, and also how long to wait for a server's reply before the connection is closed.
 const KEEPALIVE: Duration = Duration::from_secs(10);
+/// How long to wait for a client's reply. On a slow line, the ping waits behind megabytes of a download.
+const CLIENT_PING_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum number of concurrent TLS handshakes on the listener for other servers.
 const HANDSHAKES_MAX: usize = 1_024;
 
@@ -146,6 +148,7 @@ pub(crate) async fn serve_clients(
     let greeted = greeted.buffer_unordered(CONNECTIONS_MAX);
     let incoming = greeted.filter_map(|connection| std::future::ready(connection.map(Ok::<_, io::Error>)));
     let served = grpc()
+        .http2_keepalive_timeout(Some(CLIENT_PING_TIMEOUT))
         .add_routes(routes)
         .serve_with_incoming_shutdown(incoming, stopped(stop));
     if let Err(error) = served.await {

@@ -14,8 +14,6 @@ use crate::Unusable;
 
 /// Largest picture that is read, in bytes.
 const BYTES_MAX: u64 = 128 << 20;
-/// Time limit of one download.
-const DOWNLOAD_MAX: Duration = Duration::from_secs(60);
 /// Longest wait for the beginning of an answer, and for each further piece.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A host that was silent this many times in a row gets only a tenth of [`TIMEOUT`], until it answers again. So a dead
@@ -75,7 +73,6 @@ impl Downloader {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = Client::builder()
             .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
-            .timeout(DOWNLOAD_MAX)
             .build();
         Ok(Downloader {
             client: client.map_err(failed)?,
@@ -88,7 +85,7 @@ impl Downloader {
     ///
     /// # Errors
     ///
-    /// If the URL is wrong, or gives no whole answer in time. No error shows the URL.
+    /// If the URL is wrong, or its answer stops. No error shows the URL.
     pub async fn get(&self, url: &str) -> Result<Vec<u8>, Unusable> {
         let url = Url::parse(url).map_err(|why| Unusable(format!("is not a URL: {why}")))?;
         if !matches!(url.scheme(), "http" | "https") {

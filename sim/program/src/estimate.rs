@@ -3,6 +3,7 @@
 mod day;
 mod shown;
 
+use clap::builder::ArgPredicate;
 use clap::{ArgGroup, Args, ValueEnum};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
@@ -48,8 +49,10 @@ pub struct EstimateArgs {
     /// Memory that a photo needs
     #[arg(long, value_name = "MIB", default_value_t = 1_024, value_parser = clap::value_parser!(u32).range(1..))]
     memory_mib: u32,
-    /// Seconds in which a new worker fetches and loads the model
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(0..=3_600))]
+    /// Seconds in which a new worker fetches and loads the model: 10 by default, 30 with --photo-seconds, 120 with --gpu
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, hide_default_value = true)]
+    #[arg(default_value_ifs = [("gpu", ArgPredicate::Equals("true".into()), "120"), ("photo_seconds", ArgPredicate::IsPresent, "30")])]
+    #[arg(value_parser = clap::value_parser!(u64).range(0..=3_600))]
     load_seconds: u64,
     /// With --reps: the policy's visit_wait, 30s by default. With --photos-a-day: the deadline, 15m by default
     #[arg(long, value_name = "DURATION")]

@@ -132,6 +132,7 @@ impl Agent {
             identity: None,
             platform: Some(v1::Platform {
                 arch: v1::Arch::X8664.into(),
+                disk_mib: 18_000,
                 sandbox: true,
             }),
         };

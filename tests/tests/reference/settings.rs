@@ -33,6 +33,7 @@ version = 0
 images = {}
 subnets = {}
 before = { generation = 0, version = 0, images = {} }
+gpu = { images = {}, device = "", disk_gib = 0 }
 "#;
 
 /// The types, besides numbers and `bool`, that need no explanation beyond the comment of their field.

@@ -34,6 +34,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-proto", ""),
     ("rebound-alarms", ""),
     ("rebound-memory", ""),
+    ("rebound-progress", ""),
     ("rebound-turns", ""),
     ("rebound-oidc", ""),
     ("rebound-text", "memory"),
@@ -42,7 +43,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-shelf", "memory needs text"),
     ("rebound-insight", "needs shelf text"),
     ("rebound-photos", "shelf"),
-    ("rebound-tls", "proto"),
+    ("rebound-tls", "progress proto"),
     ("rebound-core", "proto"),
     ("rebound-api", "core pricer proto"),
     ("rebound-web", "api core memory proto tls"),
@@ -50,9 +51,9 @@ const MAY_NAME: &[(&str, &str)] = &[
         "rebound-shelf-web",
         "api core insight memory pictures proto scheduler service shelf shelf-service strip turns web",
     ),
-    ("rebound-client", "proto tls"),
+    ("rebound-client", "progress proto tls"),
     ("rebound-pictures", "client jpeg shelf text"),
-    ("rebound-aws", ""),
+    ("rebound-aws", "progress"),
     ("rebound-cloudwatch", "aws"),
     ("rebound-pricer", "core needs text"),
     (
@@ -74,11 +75,11 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-agent-protocol", "text"),
     (
         "rebound-agent",
-        "agent-protocol alarms aws jpeg memory needs proto text tls",
+        "agent-protocol alarms aws jpeg memory needs progress proto text tls",
     ),
     (
         "rebound-scheduler",
-        "alarms api aws client cloudwatch core ec2 intake memory pricer proto service sqs text tls web",
+        "alarms api aws client cloudwatch core ec2 intake memory pricer progress proto service sqs text tls web",
     ),
     ("rebound-sim", "core pricer proto text"),
     ("rebound-local-ec2", "core ec2 pricer sim"),
@@ -102,7 +103,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound",
-        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer proto scheduler shelf shelf-service shelf-web text",
+        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer progress proto scheduler shelf shelf-service shelf-web text",
     ),
     (
         "rebound-tests",

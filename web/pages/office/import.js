@@ -12,9 +12,13 @@ import { LISTS, OPTIONS, sentence } from "./words.js";
 
 /** The server's limit for all files of an import together. */
 const MEBIBYTES_MAX = 128;
-/** The server's limit for the time of an upload. */
+/** The server gives an upload this time, and more for each byte. A browser does not tell how far it has come. */
 const UPLOAD_MS = 600_000;
+const BYTES_PER_MS_MIN = 2;
 const PICTURE = /\.(jpe?g|png|webp)$/i;
+
+/** @param {Files} files */
+const size = (files) => [...files.values()].reduce((bytes, file) => bytes + file.size, 0);
 
 /**
  * Adds files, each in place of one with the same name. It copies their bytes: so what is confirmed is what was
@@ -27,7 +31,7 @@ async function withFiles(files, chosen) {
   const added = new Map(chosen.map((file) => [file.webkitRelativePath || file.name, file]));
   /** @type {Files} */
   const all = new Map([...files, ...added]);
-  if ([...all.values()].reduce((bytes, file) => bytes + file.size, 0) > MEBIBYTES_MAX << 20) {
+  if (size(all) > MEBIBYTES_MAX << 20) {
     throw new Problem(413, translated(
       `The files may have ${MEBIBYTES_MAX} MB together. Upload them in several rounds.`,
       `Die Dateien dürfen zusammen ${MEBIBYTES_MAX} MB groß sein. Bitte in mehreren Schritten hochladen.`,
@@ -44,12 +48,12 @@ async function withFiles(files, chosen) {
 /**
  * The options of a call that sends these files.
  * @param {Files} files
- * @param {AbortSignal[]} signals
+ * @param {AbortSignal} [signal]
  */
-function upload(files, ...signals) {
+function upload(files, signal) {
   const body = new FormData();
   for (const [name, file] of files) body.append("files", file, name);
-  return { body, signal: AbortSignal.any([AbortSignal.timeout(UPLOAD_MS), ...signals]) };
+  return { body, silenceMs: UPLOAD_MS + size(files) / BYTES_PER_MS_MIN, signal };
 }
 
 /** @param {{onClose: () => void, onImported: () => void}} props */

@@ -47,7 +47,7 @@ export function ask(question, more = {}) {
   const known = fresh.get(url);
   if (known) return known;
   // `api` would leave out an empty filter, which here means "not known".
-  const answer = /** @type {Promise<Answer>} */ (call(url, { signal: AbortSignal.timeout(PATIENCE_MS) })).then(withBounds, (problem) => {
+  const answer = /** @type {Promise<Answer>} */ (call(url, { silenceMs: PATIENCE_MS })).then(withBounds, (problem) => {
     // An older leader does not know `compare`.
     const { compare, ...rest } = more;
     if (compare && problem.status === 400) return ask(question, rest);
@@ -106,7 +106,7 @@ export async function download(question, more) {
   let name = question.view;
   for (let offset = 0, total = 1; offset < total; offset += ROWS_MAX) {
     const url = `/v1/insight/${question.view}/csv?${queryOf(question, { ...more, offset: String(offset) })}`;
-    const response = await request(url, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    const response = await request(url, { silenceMs: PATIENCE_MS });
     total = Number(response.headers.get("Rebound-Total"));
     name = /filename="(.+)\.csv"/.exec(response.headers.get("Content-Disposition") ?? "")?.[1] ?? name;
     const bytes = new Uint8Array(await response.arrayBuffer());

@@ -32,7 +32,7 @@ export async function sendPhoto(url, photo, upload, onProgress) {
     // The server has just answered, so this may be a firewall that refuses every PATCH.
     if (offset > 0 || Problem.from(error).field !== "network") throw error;
   }
-  // 10 minutes is the server's limit.
+  // The server allows 10 minutes at any speed.
   await call(url, { method: "PUT", body: photo, silenceMs: 600_000 });
 }
 

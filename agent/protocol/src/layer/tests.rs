@@ -35,7 +35,7 @@ fn no_path_leads_outside() {
     let cases: [&[_]; 8] = [
         &[file("../outside/key", "new")],
         &[file("a/../../outside/key", "new")],
-        &[file(key.to_str().unwrap(), "new")],
+        &[file("/../outside/key", "new")],
         &[link, file("link/key", "new")],
         &[link, (EntryType::Directory, "link", ""), file("link/key", "new")],
         &[link, (EntryType::Link, "twin", "link"), file("twin/key", "new")],
@@ -55,6 +55,21 @@ fn no_path_leads_outside() {
         }
     }
     assert_eq!(fs::read_to_string(key).unwrap(), "old");
+}
+
+#[test]
+fn absolute_paths_stay_inside() {
+    let dir = tempfile::tempdir().unwrap();
+    let entries = [
+        (EntryType::Directory, "/", ""),
+        file("/nix/store/model", "weights"),
+        (EntryType::Link, "app/model", "/nix/store/model"),
+    ];
+    unpack(&archive(&entries)[..], 1 << 20, Target::Root, dir.path()).unwrap();
+    assert_eq!(
+        fs::read_to_string(dir.path().join("app/model")).unwrap(),
+        "weights"
+    );
 }
 
 #[test]

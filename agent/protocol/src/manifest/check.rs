@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::program::check_secrets;
+use super::program::{check_secrets, check_system};
 use super::range::in_range;
 use super::{
     DetectorSettings, Document, FileEntry, Kind, MANIFEST_FORMAT, MAX_FILES, MAX_NAME_BYTES, MAX_PHOTO_BYTES,
@@ -40,6 +40,7 @@ pub(super) fn check(file: &Path, dir: &Path, document: &Document) -> Result<Sett
     check_limits(file, document)?;
     check_files(file, &document.files)?;
     check_secrets(file, &document.secrets)?;
+    check_system(file, &document.system)?;
     check_settings(file, document)
 }
 

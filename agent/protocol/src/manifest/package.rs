@@ -16,6 +16,11 @@ pub struct Package {
     pub program: Vec<PathBuf>,
     /// The folder in which an image's program runs.
     pub workdir: Option<PathBuf>,
+    /// An image's user, as `USER` or `USER:GROUP`; empty: root. Absent: nobody, whose home is `/tmp`.
+    pub user: Option<String>,
+    /// The folders that an image declares as volumes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<PathBuf>,
     /// The port that an image exposes.
     pub port: Option<u16>,
     /// A digest of the values of its secrets, so that a new secret makes a new version.
@@ -53,6 +58,8 @@ pub enum Target {
     Folder,
     /// The file system that the recogniser's program sees.
     Root,
+    /// What the program's first load has added to that file system. It hides no other file.
+    Downloads,
 }
 
 /// An architecture of processors.

@@ -17,6 +17,9 @@ pub const MAX_SECRETS: usize = 16;
 /// The secret `NAME` comes from the environment variable with this prefix before its name.
 pub const SECRET_PREFIX: &str = "REBOUND_SECRET_";
 
+/// In a first load, the program gets the variable `NAME` from the variable with this prefix before that name.
+pub const LENT_PREFIX: &str = "REBOUND_LENT_";
+
 /// Least and greatest length of a secret, in bytes. A shorter one could not be told from other text, and so not hidden.
 pub const SECRET_BYTES: std::ops::RangeInclusive<usize> = 8..=4096;
 
@@ -58,6 +61,8 @@ impl CommandSettings {
 pub struct ServerSettings {
     /// The program, followed by its arguments. `$PORT` in them stands for the port on which it must listen.
     pub program: Vec<PathBuf>,
+    /// What an image's entry point gets in place of the image's own arguments.
+    pub arguments: Option<Vec<String>>,
     /// How many photos it gets at a time.
     pub concurrency: u32,
     /// The photo in the recogniser's folder on which it is tried.
@@ -80,6 +85,7 @@ impl Default for ServerSettings {
     fn default() -> Self {
         Self {
             program: Vec::new(),
+            arguments: None,
             concurrency: 1,
             sample: None,
             port: None,
@@ -102,6 +108,13 @@ impl ServerSettings {
                 "program",
                 "names no program",
                 "give the program, then its arguments",
+            );
+        }
+        if self.arguments.is_some() && !self.program.is_empty() {
+            return wrong(
+                "arguments",
+                "is only for an image's program",
+                "add them to `program`",
             );
         }
         for (field, path) in [("ping_path", &self.ping_path), ("path", &self.path)] {
@@ -143,6 +156,24 @@ impl ServerSettings {
         )?;
         let (concurrency, max) = (self.concurrency.into(), MAX_CONCURRENCY.into());
         in_range(file, "server.concurrency", concurrency, 1, max)
+    }
+}
+
+pub(super) fn check_system(file: &Path, packages: &[String]) -> Result<(), ManifestError> {
+    // Anything else could be an option, a file or another channel.
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.=<>!*, ".contains(&byte);
+    let is_name = |name: &&String| name.starts_with(char::is_alphanumeric) && name.bytes().all(is_plain);
+    match packages.iter().find(|name| !is_name(name)) {
+        Some(name) => {
+            let fix = "name a package of conda-forge, as in \"ffmpeg\" or \"ffmpeg=7.1\"";
+            Err(ManifestError::new(
+                file,
+                "system",
+                format!("{name:?} is no package"),
+                fix,
+            ))
+        }
+        None => Ok(()),
     }
 }
 

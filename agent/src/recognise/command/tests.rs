@@ -32,6 +32,7 @@ impl Installed {
             threads: 3,
             gpus: vec![1],
             scratch: dir.path().to_owned(),
+            downloads: None,
         };
         let command = Command::load(&manifest, settings, &args)?;
         Ok(Installed { dir, command })

@@ -1,5 +1,6 @@
 //! The HTTP requests to a recogniser's server, and what its answers mean. Start with [`Client`].
 
+use std::cell::OnceCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -7,12 +8,13 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use percent_encoding::utf8_percent_encode;
 use rebound_agent_protocol::frame::{AnswerFile, FailureCause, MAX_RESULT_BYTES, Request};
-use rebound_agent_protocol::manifest::ServerSettings;
+use rebound_agent_protocol::manifest::{Manifest, ServerSettings};
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{RequestBuilder, Response, StatusCode};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
+use super::cog::{self, Health};
 use crate::recognise::printed::IN_URLS;
 use crate::recognise::request::parameters;
 use crate::recognise::setting::Setting;
@@ -35,7 +37,7 @@ pub struct Answer {
     pub file: Option<PathBuf>,
 }
 
-/// Why a server does not count as loaded. Each has the URL that was tried.
+/// Why a server does not count as loaded. Each names the URL that was tried.
 #[derive(Debug, thiserror::Error)]
 pub enum NotReady {
     #[error("GET {0} answered {1}; see `server.ping_path`")]
@@ -44,6 +46,11 @@ pub enum NotReady {
     Deaf(String),
     #[error("GET {0} got no answer")]
     Silent(String),
+    #[error("GET {0} says {1}")]
+    Waiting(String, String),
+    /// This has the server's log instead.
+    #[error("the server says that it has failed")]
+    Dead(String),
 }
 
 /// Why an exchange has no [`Answer`].
@@ -82,12 +89,33 @@ fn refused(cause: FailureCause, what: impl Into<String>, body: Vec<u8>) -> Excha
 pub struct Client<'a> {
     http: reqwest::Client,
     origin: String,
+    ping_path: &'a str,
+    path: &'a str,
     settings: &'a ServerSettings,
     setting: &'a Setting,
+    is_cog: bool,
+    /// The input of a Cog server that gets the photo, unless the manifest says how to send it.
+    cog_input: OnceCell<String>,
 }
 
 impl<'a> Client<'a> {
-    pub fn new(settings: &'a ServerSettings, port: u16, setting: &'a Setting) -> Result<Self, String> {
+    pub fn new(
+        manifest: &Manifest,
+        settings: &'a ServerSettings,
+        port: u16,
+        setting: &'a Setting,
+    ) -> Result<Self, String> {
+        let (stated, usual) = ((&*settings.ping_path, &*settings.path), ServerSettings::default());
+        let runs_cog = manifest
+            .program()
+            .iter()
+            .any(|word| word.to_string_lossy().contains("cog.server.http"));
+        let is_cog = stated == (cog::PING_PATH, cog::PATH) || (runs_cog && stated.1 == usual.path);
+        let (ping_path, path) = if is_cog {
+            (cog::PING_PATH, cog::PATH)
+        } else {
+            stated
+        };
         // Ignore the error: it means that a TLS provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         // Each request gets a connection of its own. A kept one could close just when a photo is sent.
@@ -99,19 +127,46 @@ impl<'a> Client<'a> {
         Ok(Client {
             http: http.map_err(|error| format!("no HTTP client: {error}"))?,
             origin: format!("http://127.0.0.1:{port}"),
+            ping_path,
+            path,
             settings,
             setting,
+            is_cog,
+            cog_input: OnceCell::new(),
         })
     }
 
     /// Succeeds if the model is loaded.
     pub async fn ping(&self) -> Result<(), NotReady> {
-        let url = format!("{}{}", self.origin, self.settings.ping_path);
+        let url = format!("{}{}", self.origin, self.ping_path);
         match self.http.get(&url).timeout(PING_TIMEOUT).send().await {
+            Ok(response) if self.is_cog => match cog::health(&read_json(response).await) {
+                Health::Ready => {
+                    self.find_cog_input().await;
+                    Ok(())
+                }
+                Health::Waiting(state) => Err(NotReady::Waiting(url, state)),
+                Health::Dead(log) => Err(NotReady::Dead(log)),
+            },
             Ok(response) if response.status().is_success() => Ok(()),
             Ok(response) => Err(NotReady::Answered(url, response.status())),
             Err(error) if error.is_connect() => Err(NotReady::Deaf(self.origin.clone())),
             Err(_) => Err(NotReady::Silent(url)),
+        }
+    }
+
+    async fn find_cog_input(&self) {
+        if self.cog_input.get().is_none() && self.settings.json.is_none() {
+            let schema = match self
+                .http
+                .get(format!("{}{}", self.origin, cog::SCHEMA_PATH))
+                .send()
+                .await
+            {
+                Ok(response) => read_json(response).await,
+                Err(_) => Value::Null,
+            };
+            self.cog_input.get_or_init(|| cog::file_input(&schema));
         }
     }
 
@@ -130,17 +185,44 @@ impl<'a> Client<'a> {
         let body = read_body(response).await?;
         let cause = match status.as_u16() {
             200..300 => {
+                let (body, content_type) = self.unwrap(body, content_type)?;
                 return self.answer(body, content_type, request.max_result_bytes.min(MAX_RESULT_BYTES));
+            }
+            409 | 503 if self.is_cog => {
+                return Err(match self.ping().await {
+                    Err(dead @ NotReady::Dead(_)) => ExchangeError::Broken {
+                        is_deaf: true,
+                        why: dead.to_string(),
+                    },
+                    _ => ExchangeError::Busy,
+                });
             }
             429 | 503 => return Err(ExchangeError::Busy),
             400 | 413 | 415 | 422 => FailureCause::Input,
             404 | 405 => {
-                let what = format!("POST {} answered {status}; set `server.path`", self.settings.path);
+                let what = format!("POST {} answered {status}; set `server.path`", self.path);
                 return Err(refused(FailureCause::Recogniser, what, body));
             }
             _ => FailureCause::Recogniser,
         };
         Err(refused(cause, format!("the server answered {status}"), body))
+    }
+
+    /// The part of a good answer that is the result. Cog may name an error in it instead.
+    fn unwrap(&self, body: Vec<u8>, content_type: String) -> Result<(Vec<u8>, String), ExchangeError> {
+        if !self.is_cog {
+            return Ok((body, content_type));
+        }
+        let prediction = serde_json::from_slice(&body).unwrap_or_default();
+        match (cog::failure(&prediction), self.cog_input.get()) {
+            (Some(log), _) => Err(refused(
+                FailureCause::Recogniser,
+                "the prediction has failed",
+                log.into(),
+            )),
+            (None, Some(_)) => Ok(cog::output(&prediction)),
+            (None, None) => Ok((body, content_type)),
+        }
     }
 
     fn post(&self, request: &Request, photo: &Bytes) -> RequestBuilder {
@@ -149,7 +231,7 @@ impl<'a> Client<'a> {
         let content_type = format.map_or(BINARY, |format| format.to_mime_type());
         let post = self
             .http
-            .post(format!("{}{}", self.origin, self.settings.path))
+            .post(format!("{}{}", self.origin, self.path))
             .header(ACCEPT, "application/json")
             .header(
                 "Rebound-Photo-Name",
@@ -159,6 +241,10 @@ impl<'a> Client<'a> {
             .header("Rebound-Task", request.task)
             .header("Rebound-Parameters", parameters(request))
             .header("X-Amzn-SageMaker-Custom-Attributes", parameters(request));
+        if let Some(input) = self.cog_input.get() {
+            let body = cog::request(input, content_type, photo, &request.parameters);
+            return post.header(CONTENT_TYPE, "application/json").body(body);
+        }
         if let Some(json) = &self.settings.json {
             let body = json.replace("$BASE64", &BASE64_STANDARD.encode(photo));
             return post.header(CONTENT_TYPE, "application/json").body(body);
@@ -228,6 +314,11 @@ impl<'a> Client<'a> {
             file: Some(file),
         })
     }
+}
+
+/// `null` if the answer is no JSON.
+async fn read_json(response: Response) -> Value {
+    serde_json::from_slice(&read_body(response).await.unwrap_or_default()).unwrap_or_default()
 }
 
 async fn read_body(mut response: Response) -> Result<Vec<u8>, ExchangeError> {

@@ -13,6 +13,8 @@ use crate::versions::SAMPLE;
 const MANIFEST: &str = r#"format = 1
 name = "NAME"
 kind = "server"
+# Programs and libraries from conda-forge, such as "ffmpeg".
+# system = []
 
 [server]
 program = ["python", "serve.py"]
@@ -21,10 +23,12 @@ sample = "sample.jpg"
 # How many photos one process gets at a time. Raise it with `serve(..., batch=True)`.
 concurrency = 1
 
-# What one process needs. Machines are bought and filled by this.
+# What one process needs. Machines are bought and filled by this. Without `memory_mib`, `push` measures it.
 [resources]
 milli_cpu = 1000
-memory_mib = 1024
+
+[limits]
+photo_timeout_ms = 30000
 "#;
 
 const PROGRAM: &str = r#"# /// script
@@ -33,7 +37,7 @@ const PROGRAM: &str = r#"# /// script
 from PIL import Image
 from rebound_client import serve
 
-# Load your model here. Workers have no network, so keep its weights in this folder.
+# Load your model here. What it downloads at its first load becomes part of the version.
 
 
 def recognise(photo):
@@ -74,7 +78,7 @@ pub fn run(ctx: &mut Context, folder: &Path) -> Result<Exit, Failure> {
         &json!({"name": name, "folder": folder.to_string_lossy()}),
         |out, _| {
             out.line(&format!(
-                "Wrote {shown}. Put your model into serve.py, then: rebound recogniser push {shown}"
+                "Wrote {shown}. Put your model into serve.py, then: rebound recogniser try {shown}"
             ))
         },
     )?;

@@ -10,40 +10,20 @@ use rebound_api::recognisers::VersionView;
 use rebound_client::{Client, EnvironmentName};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{clean, parse_duration};
+use rebound_console::output::{Out, clean, parse_duration};
 use rebound_console::wait;
 use rebound_proto::v1::{PushRequest, RecogniserVersion, VersionState};
 use tokio::sync::Notify;
 
-use super::audience;
-use crate::versions::{self, Image, Source};
+use super::{audience, try_here};
+use crate::versions::trial::{self, Failed, Measured};
+use crate::versions::{Image, Source, Version};
 
 /// The recognisers that can be pushed by name.
 const SHIPPED: [&str; 4] = ["grocery81", "shelf", "shelf-large", "shelf-text"];
 
 /// After a trial has run for so long, the user learns what it may be doing.
 const SLOW_TRIAL: Duration = Duration::from_secs(20);
-
-/// Words in the log of a failed trial, and what they usually mean.
-const HINTS: [(&[&str], &str); 3] = [
-    (
-        &["status 0 while it loaded"],
-        "A server must keep running. In Python, end the file with `serve(function)`.",
-    ),
-    (
-        &[
-            "name resolution",
-            "service not known",
-            "Network is unreachable",
-            "Connection refused",
-        ],
-        "A pushed program has no network. Put what it downloads into its folder.",
-    ),
-    (
-        &["Read-only file system"],
-        "A pushed program can write only under /tmp.",
-    ),
-];
 
 /// Options of `rebound recogniser push`.
 #[derive(Debug, Args)]
@@ -66,7 +46,10 @@ pub struct PushArgs {
     /// Leave the name's meaning as it is. Only jobs that name NAME@PREFIX use the version
     #[arg(long)]
     keep_current: bool,
-    /// Do not wait for the trial
+    /// Do not try the version on this machine first, for example because it is too large for it
+    #[arg(long)]
+    no_local_trial: bool,
+    /// Do not wait for the trial on a worker
     #[arg(long)]
     detach: bool,
     /// Stop waiting for the trial after this time; exit 124
@@ -84,16 +67,36 @@ pub async fn run(ctx: &mut Context, args: PushArgs) -> Result<Exit, Failure> {
         Some(_) => Arch::X86,
         None => Arch::OURS,
     };
+    let is_shipped = args.folder.as_ref().is_some_and(|named| !named.is_dir());
     let source = Source {
         folder: args.folder.map(|named| folder(ctx, named)).transpose()?,
         image: args.image.map(|name| Image { name, arch }),
         name: args.name,
     };
-    let request = PushRequest {
+    let mut packed = Version::pack(source, &mut ctx.out)?;
+    let measured = if args.no_local_trial || is_shipped {
+        None
+    } else {
+        try_first(&mut packed, &mut ctx.out)?
+    };
+    if measured.is_none() {
+        packed.describe_downloads(&mut ctx.out);
+    }
+    packed.check_room(&client).await?;
+    let mut request = PushRequest {
+        photo_us: measured
+            .as_ref()
+            .map_or(0, |measured| 1000 * measured.photo_ms.max(1)),
         environment: args.environment.unwrap_or_default(),
         keep_current: args.keep_current,
-        ..versions::store(&client, source, &mut ctx.out).await?
+        ..packed.send(&client, &mut ctx.out).await?
     };
+    if let Some(mib) = measured.and_then(|measured| measured.unstated_memory(&packed.manifest)) {
+        ctx.out.note(&format!(
+            "The manifest states no memory, so machines are filled by {mib} MiB."
+        ));
+        request.resources.get_or_insert_default().memory_mib = mib;
+    }
     let gone = || Failure::failed("somebody has deleted the version meanwhile");
     let mut version = client.push_version(&request).await?.version.ok_or_else(gone)?;
     let label = version.recogniser.clone();
@@ -129,7 +132,30 @@ pub async fn run(ctx: &mut Context, args: PushArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn folder(ctx: &mut Context, named: PathBuf) -> Result<PathBuf, Failure> {
+/// Tries the version on this machine, so that a mistake costs no upload. `None` if only a worker can tell.
+fn try_first(version: &mut Version, out: &mut Out) -> Result<Option<Measured>, Failure> {
+    if let Some(why) = trial::obstacle(version) {
+        out.note(&format!("Only a worker tries the version, since here {why}."));
+        if version.manifest.has_program() {
+            out.note("Workers have no network, so the version must have all its weights.");
+        }
+        return Ok(None);
+    }
+    // Without its GPUs the trial proves nothing, but it may still get the weights.
+    let lacks_gpus = trial::lacks_gpus(&version.manifest);
+    match trial::run(version, None, out)? {
+        _ if lacks_gpus => out.note("This machine lacks the GPUs, so only the trial on a worker counts."),
+        Ok(measured) => return try_here::judge(version, &measured, out).map(|()| Some(measured)),
+        Err(failed) if failed.why.contains("ONNX Runtime") && !version.manifest.has_program() => {
+            out.note("Only a worker tries the version, since this machine lacks ONNX Runtime.");
+        }
+        Err(failed) => return Err(try_here::failure(version, &failed, out)),
+    }
+    Ok(None)
+}
+
+/// The folder that the user has named, or that of a recogniser that ships.
+pub fn folder(ctx: &mut Context, named: PathBuf) -> Result<PathBuf, Failure> {
     match SHIPPED.into_iter().find(|name| named == Path::new(name)) {
         _ if named.is_dir() => Ok(named),
         Some(name) => Ok(rebound_dev::command::recognisers(ctx, None, name)?.join(name)),
@@ -181,15 +207,8 @@ async fn broken(ctx: &mut Context, client: &Client, version: &RecogniserVersion)
         .await
         .map(|task| task.logs);
     let log = logs.unwrap_or_default().pop().unwrap_or_default().text;
-    log.lines()
-        .for_each(|line| ctx.out.note(&format!("| {}", clean(line))));
     let why = version.why.lines().next_back().unwrap_or_default();
-    let hint = HINTS
-        .iter()
-        .find(|(signs, _)| signs.iter().any(|sign| why.contains(sign) || log.contains(sign)));
-    if let Some((_, hint)) = hint {
-        ctx.out.note(hint);
-    }
+    Failed::on_photo(why.to_owned(), log).show(&mut ctx.out);
     Failure::failed(format!(
         "{} has failed its trial, and gets no photos: {why}",
         version.recogniser

@@ -1,7 +1,6 @@
 //! Reads the photos and pictures that the page of a report shows. Start with [`load`].
 
 use std::path::Path;
-use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use percent_encoding::percent_decode_str;
@@ -27,8 +26,6 @@ const PICTURE_SIDE: u32 = 264;
 const AT_ONCE: usize = 4;
 /// Largest photo that is read from S3, in bytes.
 const S3_BYTES_MAX: u64 = 128 << 20;
-/// Time limit of one download from S3.
-const S3_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Reads photos by their URIs, with the rights of the person who runs the command.
 pub struct Photos<'a> {
@@ -55,8 +52,7 @@ impl Photos<'_> {
                 .map_err(|why| format!("cannot be loaded: {why}"));
         }
         if let Some((bucket, key)) = s3::parse(uri) {
-            let read = tokio::time::timeout(S3_TIME_MAX, self.download(bucket, key)).await;
-            let read = read.unwrap_or_else(|_| Err(format!("it took more than {S3_TIME_MAX:?}")));
+            let read = self.download(bucket, key).await;
             return read.map_err(|why| format!("cannot be loaded: {why}"));
         }
         let read = match uri.strip_prefix("file://") {
@@ -183,7 +179,7 @@ mod tests {
                 photo("a%20b.jpg", 0)],
         }))
         .unwrap();
-        let client = Client::connect(Vec::new(), Duration::ZERO);
+        let client = Client::connect(Vec::new(), std::time::Duration::ZERO);
         let (images, problems) = photos(&client, &mut report).await;
         assert!(images.photos.keys().eq(&[1, 3]));
         assert_eq!(report.shelves[3].shelf.as_ref().unwrap().width, 3200);

@@ -10,7 +10,8 @@ use aws_sdk_s3::error::SdkError;
 use aws_sdk_s3::primitives::ByteStream;
 use tokio::io::AsyncRead;
 
-use super::{Buckets, REGION_HEADER, for_upload};
+use super::uploads::Upload;
+use super::{Buckets, REGION_HEADER};
 use crate::AwsError;
 
 /// The content of an object, which arrives as it is read.
@@ -19,8 +20,7 @@ pub type Content = Pin<Box<dyn AsyncRead + Send>>;
 impl Buckets {
     /// Uploads a file. It replaces an object with the same key.
     pub async fn upload(&self, bucket: &str, key: &str, path: &Path) -> Result<(), AwsError> {
-        let file = tokio::fs::metadata(path).await;
-        let bytes = file.map_err(|error| AwsError::Refused(error.to_string()))?.len();
+        let upload = &Upload::default();
         let request = |client: Client| async move {
             let body = ByteStream::from_path(path)
                 .await
@@ -31,11 +31,11 @@ impl Buckets {
                 .key(key)
                 .body(body)
                 .customize()
-                .config_override(for_upload(bytes))
+                .config_override(upload.config())
                 .send()
                 .await
         };
-        self.send(bucket, request).await.map(drop).map_err(AwsError::from)
+        upload.watch(self.send(bucket, request)).await
     }
 
     /// The content of an object; `None` if there is none with this key.

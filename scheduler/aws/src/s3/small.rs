@@ -5,19 +5,20 @@ use aws_sdk_s3::error::ProvideErrorMetadata as _;
 use aws_sdk_s3::types::ServerSideEncryption;
 use bytes::Bytes;
 
-use super::{Buckets, for_upload};
+use super::Buckets;
+use super::uploads::Upload;
 use crate::AwsError;
 
 impl Buckets {
     /// Like [`Buckets::replace`], without a copy of the content.
     pub async fn write(&self, bucket: &str, key: &str, content: Bytes) -> Result<(), AwsError> {
+        let upload = Upload::default();
         let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key);
             let request = request.body(content.clone().into()).customize();
-            request.config_override(for_upload(content.len() as u64)).send()
+            request.config_override(upload.config()).send()
         };
-        let written = self.send(bucket, put).await;
-        written.map(drop).map_err(AwsError::from)
+        upload.watch(self.send(bucket, put)).await
     }
 
     /// Writes an object that S3 encrypts with a key of KMS, unless the object exists.

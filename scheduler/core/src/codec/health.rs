@@ -28,7 +28,7 @@ pub fn describe_doubt(doubt: &Doubt) -> String {
         Fault::Unanswered => "a launch got no answer",
         Fault::Dry => "many pools had no machine",
         Fault::NoJoin => "a machine did not join",
-        Fault::Lacks => "a machine joined without the recogniser",
+        Fault::Lacks => "a machine joined without the recogniser, or without a driver for its GPU",
         Fault::Silent => "a machine fell silent",
         Fault::Fails => "photos kept failing on a machine",
         Fault::Slow => "photos took far too long on a machine",

@@ -3,9 +3,11 @@
 use rebound_proto::v1;
 
 use super::{platform_in, platform_out, resources_in, resources_out};
+use crate::limits::PACE_US_MAX;
 use crate::query::VersionView;
 use crate::reply::CommandError;
 use crate::state::recognisers::{ALL, Contents, NewVersion, Status};
+use crate::types::Platform;
 
 /// Reads a sha256 in hex.
 pub fn digest(field: &'static str, text: &str) -> Result<[u8; 32], CommandError> {
@@ -24,13 +26,17 @@ pub fn push(wire: v1::PushRequest) -> Result<NewVersion, CommandError> {
         environment: wire.environment,
         resources: resources_in(wire.resources.as_ref()),
         concurrency: wire.concurrency,
-        platform: wire.platform.map(platform_in).unwrap_or_default(),
+        platform: Platform {
+            disk_mib: 0,
+            ..wire.platform.map(platform_in).unwrap_or_default()
+        },
         bytes: wire.bytes,
         contents: Contents {
             parts: parts.collect::<Result<_, _>>()?,
             secrets: wire.secrets.into_iter().collect(),
         },
         keeps_current: wire.keep_current,
+        photo_us: wire.photo_us.min(PACE_US_MAX),
     })
 }
 

@@ -100,6 +100,14 @@ impl Join {
         self
     }
 
+    /// What a cluster below version 17 knows of this worker.
+    pub(crate) fn without_disk(mut self) -> Join {
+        self.platform
+            .iter_mut()
+            .for_each(|platform| platform.disk_mib = 0);
+        self
+    }
+
     /// How many photos of the spec the worker can work on at a time; at least 1.
     pub fn parallel(&self, spec: &Spec) -> u32 {
         let processes = self.slots.min(self.resources.fit_count(&spec.resources));
@@ -118,6 +126,11 @@ impl Join {
             one.name == name && (digest.is_empty() || hex::encode(&one.digest).starts_with(digest))
         };
         self.recognisers.iter().any(fits)
+    }
+
+    /// True if the machine's image fails the spec: it lacks the recogniser, or a driver for the GPU.
+    pub fn lacks_software(&self, spec: &Spec) -> bool {
+        !self.has_recogniser(spec) || (spec.resources.gpus > 0 && self.resources.gpus == 0)
     }
 
     /// True if the worker has the recogniser and the resources for a photo of the spec.

@@ -39,6 +39,8 @@ struct Failure<'a> {
     asked: Time,
     template: u32,
     spec: SpecId,
+    /// True if only the machine's hardware can be the cause, and not its place or its market.
+    is_of_hardware: bool,
 }
 
 impl<'a> Failure<'a> {
@@ -50,6 +52,7 @@ impl<'a> Failure<'a> {
             asked: launch.at,
             template: launch.wanted.template,
             spec: SpecId::default(),
+            is_of_hardware: false,
         }
     }
 
@@ -61,6 +64,7 @@ impl<'a> Failure<'a> {
             asked: machine.asked(),
             template: state.generation_of(machine),
             spec: SpecId::default(),
+            is_of_hardware: false,
         }
     }
 }
@@ -152,7 +156,7 @@ impl Health {
                     let join = worker
                         .and_then(|worker| state.workers.get(worker))
                         .map(|worker| &worker.join);
-                    is_later && join.is_some_and(|join| spec.is_none_or(|spec| join.has_recogniser(spec)))
+                    is_later && join.is_some_and(|join| spec.is_none_or(|spec| !join.lacks_software(spec)))
                 }
                 Fault::Silent | Fault::Fails | Fault::Slow => {
                     worker.is_some_and(|worker| readers.reads_well(worker, doubt.counts_from))
@@ -272,7 +276,9 @@ impl Doubts {
             && self
                 .of(failure.pool)
                 .any(|(_, doubt)| doubt.since <= failure.asked);
-        for part in Part::all_of(failure.pool) {
+        let is_suspect =
+            |part: &Part| !failure.is_of_hardware || matches!(part, Part::Family(_) | Part::Pool(_));
+        for part in Part::all_of(failure.pool).filter(is_suspect) {
             if !is_explained || self.0.contains_key(&part) || matches!(part, Part::Pool(_)) {
                 self.blame_part(round, part, failure);
             }

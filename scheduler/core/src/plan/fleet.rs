@@ -222,12 +222,20 @@ pub struct Need {
     /// True if the photos are uploads.
     #[serde(default, with = "Added::<16, 28>")]
     pub is_upload: bool,
+    /// `NAME@PREFIX`, if the photos need another version than the one that their recogniser's name stands for.
+    #[serde(default, with = "Added::<17, 4>")]
+    pub version: Option<String>,
 }
 
 impl Need {
+    /// The name under which the market has the speeds of these photos.
+    pub fn market_name(&self) -> &str {
+        self.version.as_ref().unwrap_or(&self.recogniser)
+    }
+
     /// The speed of these photos in a pool; `None` if it cannot run them.
     pub fn speed_in(&self, market: &MarketView, pool: &Pool) -> Option<Speed> {
-        let speeds = market.speeds_for(&self.recogniser, Some(&self.resources))?;
+        let speeds = market.speeds_for(self.market_name(), Some(&self.resources))?;
         Some(speeds.get(pool)?.slowed(self.slower))
     }
 

@@ -82,12 +82,11 @@ fn lacks(state: &State, own: &[&Worker], earlier: &[&Worker]) -> Option<String> 
         .recognisers
         .iter()
         .any(|offered| offered.name != CANARY_RECOGNISER && any_offers(earlier, &offered.name));
-    let measured = state.measures.iter().map(|((name, _), _)| name.as_str());
     let in_use: BTreeSet<&str> = state
         .specs
         .iter()
         .map(|spec| spec.name())
-        .chain(measured)
+        .chain(state.measures.recognisers())
         .collect();
     let is_owed = |name: &str| {
         earlier

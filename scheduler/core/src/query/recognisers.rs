@@ -1,5 +1,7 @@
 //! Reads of pushed versions of recognisers, and of the files that they and their answers need.
 
+use std::collections::BTreeSet;
+
 use super::{Context, Query};
 use crate::reply::CommandError;
 use crate::state::past::Lookup;
@@ -72,6 +74,27 @@ impl Query for ListVersions {
         let mut all = Vec::from_iter(named.map(view));
         all.sort_by(|a, b| (&a.version.name, b.version.pushed).cmp(&(&b.version.name, a.version.pushed)));
         Ok(all)
+    }
+}
+
+/// The room on the disks of all live workers, in MiB; 0 for each that has not said it.
+#[derive(Clone, Debug)]
+pub struct ListDisks;
+
+impl Query for ListDisks {
+    type Output = BTreeSet<u32>;
+
+    fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
+        None
+    }
+
+    fn run(&self, cx: &Context<'_>) -> Result<BTreeSet<u32>, CommandError> {
+        let platforms = cx
+            .state
+            .workers
+            .iter_live()
+            .filter_map(|(_, worker)| worker.join.platform);
+        Ok(platforms.map(|platform| platform.disk_mib).collect())
     }
 }
 

@@ -56,7 +56,10 @@ impl Replica {
                 let (Some(record), Some(us)) = (state.specs.get(*spec), pace.service(*spec)) else {
                     continue;
                 };
-                let key = (record.name().to_owned(), machine.pool.instance_type.clone());
+                let key = (
+                    state.measured_name(record).to_owned(),
+                    machine.pool.instance_type.clone(),
+                );
                 let recorded = state.measures.get(&key.0, &key.1).map(|one| one.us_per_photo);
                 let is_full = state.runs.held_by(id) >= pace.fills(*spec, worker.join.slots).into();
                 // A photo that leaves the GPU alone says nothing about it.
@@ -75,7 +78,7 @@ impl Replica {
                     Some(
                         leader
                             .market
-                            .speeds_for(&key.0, photo)?
+                            .speeds_for(state.market_name(record), photo)?
                             .get(&machine.pool)?
                             .slots
                             .into(),

@@ -43,6 +43,8 @@ impl Replica {
         }
         if self.state.version() < PUSH {
             *join = join.before_push();
+        } else if self.state.version() < crate::version::VERSION_SPEEDS {
+            *join = join.without_disk();
         }
         let alive = session
             .filter(|(cluster, _)| *cluster == self.config.cluster)

@@ -383,7 +383,8 @@ impl RegionClient {
     async fn check_images(&self, report: &mut Findings<'_>) -> Vec<Image> {
         let mut all = Vec::new();
         let before = self.region.before.iter().flat_map(|before| &before.images);
-        for (arch, image) in self.region.images.iter().chain(before) {
+        let gpu = self.region.gpu.iter().flat_map(|gpu| &gpu.images);
+        for (arch, image) in self.region.images.iter().chain(before).chain(gpu) {
             let of = format!("image {image}");
             let answer = match self.client.describe_images().image_ids(image).send().await {
                 Ok(answer) => answer,

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use aws_sdk_ec2::operation::create_fleet::builders::CreateFleetFluentBuilder;
 use aws_sdk_ec2::operation::run_instances::builders::RunInstancesFluentBuilder;
 use aws_sdk_ec2::types::{
-    DefaultTargetCapacityType, FleetLaunchTemplateConfigRequest, FleetLaunchTemplateOverridesRequest,
+    DefaultTargetCapacityType, FleetBlockDeviceMappingRequest, FleetEbsBlockDeviceRequest,
+    FleetLaunchTemplateConfigRequest, FleetLaunchTemplateOverridesRequest,
     FleetLaunchTemplateSpecificationRequest, FleetOnDemandAllocationStrategy, FleetType,
     InstanceMarketOptionsRequest, InstanceType, LaunchTemplateAndOverridesResponse,
     LaunchTemplateSpecification, MarketType, OnDemandOptionsRequest, ResourceType, SpotAllocationStrategy,
@@ -17,14 +18,22 @@ use rebound_core::state::Started;
 use rebound_core::state::generations::Source;
 use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::{InstanceId, LaunchId, Market};
+use rebound_ec2::region::GpuImages;
 use rebound_ec2::{CLUSTER_TAG, ENVIRONMENT_TAG, LAUNCH_TAG, POLICY_TAG};
-use rebound_pricer::catalogue::Arch;
+use rebound_pricer::catalogue::{Arch, Kind};
 
 use crate::errors::{ErrorClass, classify};
 use crate::{Ec2, RegionClient, RequestFailure};
 
 /// Longest value of a machine's tag, in characters.
 const TAG_MAX: usize = 256;
+
+/// EC2 takes the disk's other settings, such as its encryption, from the launch template.
+fn larger_disk(gpu: &GpuImages) -> FleetBlockDeviceMappingRequest {
+    let disk = FleetEbsBlockDeviceRequest::builder().volume_size(gpu.disk_gib.into());
+    let mapping = FleetBlockDeviceMappingRequest::builder().device_name(&gpu.device);
+    mapping.ebs(disk.build()).build()
+}
 
 impl Ec2 {
     pub(super) async fn launch(
@@ -243,7 +252,15 @@ impl Ec2 {
                 "{name} has no subnet for {zone}: add it to cloud.region.subnets"
             ))
         })?;
-        let image = self.image(images, kind);
+        let facts = self.catalogue.spec(kind);
+        let gpu = facts
+            .as_ref()
+            .filter(|facts| facts.kind == Kind::Gpu)
+            .and_then(|facts| {
+                let gpu = client.region.gpu.as_ref()?;
+                Some((gpu.images.get(&facts.arch)?, gpu))
+            });
+        let image = gpu.map(|(image, _)| image).or_else(|| images.get(&facts?.arch));
         let image = image.ok_or_else(|| {
             refused(format!(
                 "{name} has no image for {kind}: add one to cloud.region.images"
@@ -253,6 +270,7 @@ impl Ec2 {
             .instance_type(InstanceType::from(kind.as_str()))
             .subnet_id(subnet)
             .image_id(image)
+            .set_block_device_mappings(gpu.map(|(_, gpu)| vec![larger_disk(gpu)]))
             .priority(place as f64);
         Ok(one.build())
     }

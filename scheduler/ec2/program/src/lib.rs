@@ -15,7 +15,7 @@ use rebound_aws::{Access, SdkConfig, chain};
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::{Pool, SECOND, Time};
 use rebound_ec2::region::Region;
-use rebound_pricer::catalogue::{Arch, Catalogue};
+use rebound_pricer::catalogue::Catalogue;
 use rebound_pricer::error::FileError;
 
 use errors::{ErrorClass, classify};
@@ -134,11 +134,6 @@ impl Ec2 {
             catalogue: Catalogue::built_in()?,
             regions: all,
         })
-    }
-
-    /// The region's image for an instance type's architecture, if there is one.
-    fn image<'a>(&self, images: &'a BTreeMap<Arch, String>, instance_type: &str) -> Option<&'a String> {
-        images.get(&self.catalogue.spec(instance_type)?.arch)
     }
 
     /// True if the region's configuration allows machines of this pool.

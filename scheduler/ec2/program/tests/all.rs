@@ -2,6 +2,7 @@
 
 mod calls;
 mod check;
+mod gpus;
 mod keys;
 mod wire;
 mod wired;

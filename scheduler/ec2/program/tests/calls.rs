@@ -10,7 +10,7 @@ use rebound_ec2_program::prices::History;
 
 use crate::wire::{Answer, REGION, Wire, ec2, refuses, said};
 
-fn launch(zones: &[&str]) -> CloudCall {
+pub fn launch(zones: &[&str]) -> CloudCall {
     let choice = |zone: &&str| Choice {
         zone_id: (*zone).to_owned(),
         instance_type: "c5.large".to_owned(),
@@ -46,7 +46,7 @@ fn of(subnet: &str) -> String {
     )
 }
 
-fn fleet(errors: &str, instances: &str) -> Answer {
+pub fn fleet(errors: &str, instances: &str) -> Answer {
     said(
         "CreateFleet",
         &format!(

@@ -11,6 +11,11 @@ use rebound_ec2::inventory::{Images, Listing};
 pub trait Account: Send + Sync {
     /// Lists the account, in bounded time. `newer` has the images that the cluster uses besides the configured ones.
     async fn survey(&self, newer: Images) -> Survey;
+
+    /// For each region in which machines can be bought: the size of a worker's disk in GiB, or 0 if it is not known.
+    fn worker_disks(&self) -> Vec<u32> {
+        Vec::new()
+    }
 }
 
 /// What an account holds, and what this server's configuration expects of it. Empty without EC2.

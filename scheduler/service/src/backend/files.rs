@@ -53,6 +53,9 @@ pub trait FileStore: Send + Sync {
     async fn get(&self, name: &Name) -> Result<Parts, FileError>;
     /// Where a worker can download a file without a server; `None` unless the store is in S3.
     async fn url(&self, name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError>;
+    /// Where a client can store a file without a server; `None` if it cannot. Before anything refers to the file, call
+    /// [`FileStore::announce`].
+    async fn put_url(&self, name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError>;
     /// Those of the files that no server has.
     async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError>;
     /// Those of the files that must be sent, because they are missing or would not survive the loss of a server.

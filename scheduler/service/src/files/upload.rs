@@ -12,8 +12,8 @@ use crate::backend::{FileError, Parts};
 use crate::error::{ApiError, ErrorCode};
 use crate::messages::{Decode, File, Many, Messages};
 
-/// Longest wait for an upload's first message.
-const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest wait for an upload's first message. On a slow line it waits behind other uploads.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A file that a client or a worker sends.
 pub struct Upload {

@@ -17,7 +17,7 @@ use crate::service::{Service, audited};
 /// The error for a caller who asks for a backup while too many downloads are under way.
 const NO_ROOM: &str = "2 backups are under way, and no more are made at once; ask again when one has ended";
 /// A backup is aborted when its caller reads nothing for this long.
-const STALL: Duration = Duration::from_secs(30);
+const STALL: Duration = Duration::from_secs(120);
 /// Maximum number of a backup's frames that wait in memory for the caller.
 const FRAMES_AHEAD: usize = 2;
 

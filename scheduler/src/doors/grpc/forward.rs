@@ -32,6 +32,9 @@ use crate::drivers::status::to_status;
 /// The header that describes the client of a forwarded call. It counts only on the port for peers.
 const CALLER_KEY: &str = "rebound-caller";
 
+/// Clients do without these calls if the server is too old for them. Any other call is tried again, at a newer leader.
+const OPTIONAL_CALLS: [&str; 2] = [".Recognisers/Room", ".Recognisers/PutUrl"];
+
 /// Forwards calls to other servers, and tells callers the members' addresses. Clones share the connections.
 #[derive(Clone)]
 pub struct Forwarder {
@@ -94,6 +97,9 @@ impl Forwarder {
     }
 
     async fn send(&self, to: ReplicaId, mut request: Request<Body>) -> Result<Response<Body>, Failed> {
+        let is_optional = OPTIONAL_CALLS
+            .iter()
+            .any(|call| request.uri().path().ends_with(call));
         let client = own_client(&request);
         let is_web = client.as_ref().is_some_and(|client| *client.proof == Proof::Web);
         let caller = client.as_ref().and_then(describe);
@@ -125,6 +131,9 @@ impl Forwarder {
             Some(status) if status.code() == tonic::Code::ResourceExhausted => return Ok(response),
             Some(status) if is_web && status.code() == tonic::Code::Unimplemented => {
                 Failed::NotTaken("its build is too old for this call from the web; upgrade it".to_owned())
+            }
+            Some(status) if status.code() == tonic::Code::Unimplemented && is_optional => {
+                return Ok(response);
             }
             Some(status) => Failed::NotTaken(format!("it takes no such call: {}", status.message())),
             None => Failed::Broke("its answer has no status".to_owned()),

@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rebound_aws::s3::upload_timeout;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
@@ -22,6 +21,8 @@ use crate::drivers::place_error::PlaceError;
 const THREADS_MAX: usize = 64;
 /// A read of this many bytes counts as progress.
 const READ_BYTES: u64 = 256 * 1024;
+/// A write shows no progress before it is synced. So its time limit assumes this speed.
+const WRITE_BYTES_PER_S_MIN: u64 = 128 * 1024;
 /// The names of temporary files begin with this.
 const TEMPORARY: &str = ".tmp";
 /// Nobody writes to a temporary file that is older.
@@ -34,7 +35,7 @@ impl Storage for PathBuf {
     }
 
     async fn put(&self, key: String, content: Bytes) -> Result<(), PlaceError> {
-        let limit = upload_timeout(content.len() as u64);
+        let limit = STALL + Duration::from_secs(content.len() as u64 / WRITE_BYTES_PER_S_MIN);
         on_disk(self, limit, move |call| write(&call.root, &key, &content)).await
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::stream::iter;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use rebound_aws::s3::Buckets;
+use rebound_aws::s3::{Buckets, PresignedRequest};
 use rebound_aws::{Access, AwsError};
 use rebound_proto::v1::VersionFileUrlReply;
 use rebound_service::backend::{FileError, Name, Parts, UPLOADS_FOLDER};
@@ -47,6 +47,21 @@ impl Bucket {
     fn key(&self, name: &Name) -> String {
         format!("{}{}", self.prefix, name.path())
     }
+
+    /// Runs `sign` once the bucket's region is known.
+    async fn signed(
+        &self,
+        key: &str,
+        sign: impl Future<Output = Result<PresignedRequest, AwsError>>,
+    ) -> Result<Option<VersionFileUrlReply>, FileError> {
+        let locate = async || s3(self.buckets.has(&self.name, key)).await.map(drop);
+        self.located.get_or_try_init(locate).await?;
+        let signed = s3(sign).await?;
+        Ok(Some(VersionFileUrlReply {
+            url: signed.url,
+            headers: signed.headers.into_iter().collect(),
+        }))
+    }
 }
 
 #[tonic::async_trait]
@@ -66,13 +81,13 @@ impl Holder for Bucket {
 
     async fn url(&self, name: &Name) -> Result<Option<VersionFileUrlReply>, FileError> {
         let key = self.key(name);
-        let locate = async || s3(self.buckets.has(&self.name, &key)).await.map(drop);
-        self.located.get_or_try_init(locate).await?;
-        let signed = s3(self.buckets.url(&self.name, &key)).await?;
-        Ok(Some(VersionFileUrlReply {
-            url: signed.url,
-            headers: signed.headers.into_iter().collect(),
-        }))
+        self.signed(&key, self.buckets.url(&self.name, &key)).await
+    }
+
+    async fn put_url(&self, name: &Name) -> Result<Option<VersionFileUrlReply>, FileError> {
+        let key = self.key(name);
+        self.signed(&key, self.buckets.put_url(&self.name, &key, &name.digest.0))
+            .await
     }
 
     async fn missing(&self, names: Vec<Name>) -> Result<Vec<Name>, FileError> {

@@ -9,7 +9,7 @@ use rebound_proto::v1;
 use rebound_service::backend::{ApiError, FileError, Name, Parts, Spool};
 use tokio::sync::watch;
 
-/// Time limit for sending one file to another server, and for listing all its files.
+/// Longest silence while a file is sent to another server, and the time limit for listing all its files.
 pub(super) const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A place with copies of files: a server's folder, or a bucket. Each call ends in bounded time.
@@ -25,6 +25,10 @@ pub trait Holder: Display + Send + Sync {
     async fn get(&self, name: &Name) -> Result<Option<Parts>, FileError>;
     /// A signed address at which anybody can download the file for a while, if the holder has such addresses.
     async fn url(&self, _name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError> {
+        Ok(None)
+    }
+    /// Like [`Holder::url`], for storing the file. The address takes no other content.
+    async fn put_url(&self, _name: &Name) -> Result<Option<v1::VersionFileUrlReply>, FileError> {
         Ok(None)
     }
     /// Those of one environment's files that the holder lacks.

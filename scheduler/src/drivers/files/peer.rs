@@ -9,6 +9,7 @@ use futures_util::stream::once;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rebound_core::limits::FRAME_BYTES_MAX;
 use rebound_core::types::ReplicaId;
+use rebound_progress::Progress;
 use rebound_proto::v1;
 use rebound_proto::v1::copies_client::CopiesClient;
 use rebound_service::backend::{FileError, Name, Parts};
@@ -53,6 +54,19 @@ impl Peer {
     where
         Sent: Future<Output = Result<Response<A>, Status>>,
     {
+        self.transfer(limit, &Progress::default(), send).await
+    }
+
+    /// Like [`Peer::call`], but the limit begins anew with each progress.
+    async fn transfer<A, Sent>(
+        &self,
+        limit: Duration,
+        progress: &Progress,
+        send: impl FnOnce(Client) -> Sent,
+    ) -> Result<A, Status>
+    where
+        Sent: Future<Output = Result<Response<A>, Status>>,
+    {
         let lock = || self.channel.lock().unwrap_or_else(PoisonError::into_inner);
         let address = self.roster.peer_address(self.id).unwrap_or_default();
         let known = lock().clone().filter(|(known, _)| *known == address);
@@ -69,7 +83,7 @@ impl Peer {
             send(CopiesClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX)).await
         };
         let silent = |_| Err(Status::unavailable(format!("no answer within {limit:?}")));
-        let answer = tokio::time::timeout(limit, call).await.unwrap_or_else(silent);
+        let answer = progress.watch(limit, call).await.unwrap_or_else(silent);
         // The other server judges a connection by the certificate of its handshake, which may have expired since.
         if answer
             .as_ref()
@@ -114,13 +128,18 @@ impl Holder for Peer {
         let head = self.request(std::slice::from_ref(name));
         // If a part cannot be read, the stream ends early. The other server then refuses the file for its digest.
         let content = parts.take_while(|part| std::future::ready(part.is_ok()));
+        let progress = Progress::default();
+        let taken = progress.clone();
+        let content = content.inspect_ok(move |part| taken.moved(part.len()));
         let content = content.map(|part| v1::CopyRequest {
             content: part.unwrap_or_default(),
             ..Default::default()
         });
         let messages = once(std::future::ready(head)).chain(content).boxed();
         let send = |mut client: Client| async move { client.put(messages).boxed().await };
-        self.call(COPY_TIMEOUT, send).await.map_err(self.failed())?;
+        self.transfer(COPY_TIMEOUT, &progress, send)
+            .await
+            .map_err(self.failed())?;
         Ok(())
     }
 

@@ -75,6 +75,13 @@ impl Holder for Verified {
         self.holder.url(name).await
     }
 
+    async fn put_url(
+        &self,
+        name: &Name,
+    ) -> Result<Option<rebound_proto::v1::VersionFileUrlReply>, FileError> {
+        self.holder.put_url(name).await
+    }
+
     async fn replace(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
         self.holder.replace(name, parts).await
     }

@@ -11,7 +11,7 @@ use futures_util::stream::BoxStream;
 use rebound_core::query::{GetUploadUsage, UploadUsage};
 use rebound_core::reply::CommandError;
 use rebound_core::state::uploads::{UploadId, UploadedFile};
-use rebound_proto::limits::UPLOAD_BYTES_MAX;
+use rebound_proto::limits::{UPLOAD_BYTES_MAX, time_for_upload};
 use rebound_proto::{UPLOAD_FORMAT_FIELD, v1};
 use rebound_service::backend::{Consistency, Digest, Name, Spool, incidents};
 use rebound_service::{ApiError, CallContext, ErrorCode};
@@ -22,7 +22,8 @@ use crate::open_uploads::Receiver;
 use crate::service::ShelfService;
 use crate::upload_memory::BUDGET_BYTES;
 
-/// Longest wait for the next part of a photo, and for all of it. The web door's own limits are a little shorter.
+/// Longest wait for the next part of a photo, and the time that it may take at any speed. The web door's own limits are
+/// a little shorter.
 const PART_TIMEOUT: Duration = Duration::from_secs(35);
 const PHOTO_TIMEOUT: Duration = Duration::from_secs(11 * 60);
 /// A photo counts as at least this many bytes, so that at most 16 are on their way to other servers or to S3.
@@ -80,10 +81,11 @@ pub(super) async fn store(
     call: &CallContext,
     mut messages: Incoming,
 ) -> Result<v1::UploadReceipt, ApiError> {
-    let until = Instant::now() + PHOTO_TIMEOUT;
+    let mut until = Instant::now() + PHOTO_TIMEOUT;
     let mut message = next(&mut messages, until).await?;
     let mut receiver = begin(service, call, message.compare_only).await?;
     loop {
+        until += time_for_upload(message.content.len());
         write(&mut receiver, message.content).await?;
         if message.last {
             return finish(service, call, receiver).await;

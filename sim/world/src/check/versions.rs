@@ -4,6 +4,7 @@ use rebound_core::command::{
     AheadReason, Buy, Capped, Command, Entry, NotChosen, ReleaseGrounds, Scale, ShortageCause,
 };
 use rebound_core::state::access::{Purpose, Role};
+use rebound_core::state::recognisers::RecogniserCommand;
 use rebound_core::state::visits::VisitCommand;
 
 fn names_quota(scale: &Scale) -> bool {
@@ -29,6 +30,9 @@ fn is_for_real_work(scale: &Scale) -> bool {
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
     match command {
+        Command::Recogniser(one) if matches!(&**one, RecogniserCommand::Push(new) if new.photo_us > 0) => 17,
+        Command::WorkerJoined(join) if join.platform.is_some_and(|platform| platform.disk_mib > 0) => 17,
+        Command::Measured(speeds) if speeds.iter().any(|(name, ..)| name.contains('@')) => 17,
         Command::Recogniser(_) => 16,
         Command::Open(open) if !open.spec.parameters.is_empty() => 16,
         Command::WorkerJoined(join) if join.platform.is_some() => 16,

@@ -34,6 +34,7 @@ fn push(number: u8, environment: &str, keeps_current: bool) -> Request {
         platform: Platform {
             arch: None,
             sandbox: true,
+            disk_mib: 0,
         },
         bytes: 1 << 20,
         contents: Contents {
@@ -41,6 +42,7 @@ fn push(number: u8, environment: &str, keeps_current: bool) -> Request {
             secrets: [("KEY".into(), format!("secret {number}"))].into(),
         },
         keeps_current,
+        photo_us: u64::from(number % 2) * SECOND,
         ..NewVersion::default()
     };
     RecogniserCommand::Push(new).into_request()

@@ -195,7 +195,11 @@ impl Readers {
             let can_buy = state
                 .specs
                 .get(spec)
-                .and_then(|spec| leader.market.speeds_for(spec.name(), Some(&spec.resources)))
+                .and_then(|spec| {
+                    leader
+                        .market
+                        .speeds_for(state.market_name(spec), Some(&spec.resources))
+                })
                 .is_some_and(|pools| !pools.is_empty());
             if can_buy && state.control.may_buy() {
                 let failed = failed.get(&spec).map_or(&[][..], Vec::as_slice);
@@ -261,6 +265,12 @@ impl Readers {
                     round,
                     &Failure {
                         spec,
+                        // Then it lacks a driver for its GPU.
+                        is_of_hardware: fault == Fault::Lacks
+                            && state
+                                .specs
+                                .get(spec)
+                                .is_some_and(|spec| worker.join.has_recogniser(spec)),
                         ..Failure::of_machine(fault, &name.0, state, machine)
                     },
                 );
@@ -395,11 +405,11 @@ impl Case<'_> {
             return Some(Fault::Fails);
         }
         let ((_, machine), spec) = (state.machines.of_worker(id)?, state.specs.get(self.spec)?);
-        if !worker.join.has_recogniser(spec) {
+        if worker.join.lacks_software(spec) {
             let is_listed = self
                 .leader
                 .market
-                .speeds_for(spec.name(), Some(&spec.resources))?
+                .speeds_for(state.market_name(spec), Some(&spec.resources))?
                 .contains_key(&machine.pool);
             let is_for_it = [self.spec, SpecId::default()].contains(&state.bought_for(machine));
             return (is_listed && is_for_it && worker.succeeded == 0).then_some(Fault::Lacks);

@@ -234,15 +234,20 @@ fn asked(state: &State, needs: &[Need]) -> BTreeMap<SpecId, MicroUsd> {
 
 /// Specs that the current machine image cannot run, so that another machine would not help. Either a machine that was
 /// bought for one joined without the resources, although the market takes its type for large enough. Or [`TRIES_MAX`]
-/// purchases in a row joined without the recogniser, and no recent machine had it.
+/// purchases in a row joined without the recogniser or a GPU's driver, and no recent machine had both. Until then, such a
+/// machine counts against its family, so the next try goes elsewhere. A thaw ends this, since the image may be mended.
 pub(crate) fn unfit(state: &State, market: &MarketView) -> BTreeSet<SpecId> {
     let mut unfit = BTreeSet::new();
     let mut lacking: BTreeMap<SpecId, BTreeSet<(Time, Time)>> = BTreeMap::new();
-    for (machine, id, join) in state.recent_joins() {
+    let thawed = state.control.stored().and_then(|control| control.thawed);
+    for (machine, id, join) in state
+        .recent_joins()
+        .filter(|(machine, ..)| thawed <= Some(machine.wanted))
+    {
         let Some(spec) = state.specs.get(id).filter(|spec| !join.could_run(spec)) else {
             continue;
         };
-        if !join.has_recogniser(spec) {
+        if join.lacks_software(spec) {
             lacking
                 .entry(id)
                 .or_default()
@@ -265,7 +270,7 @@ pub(crate) fn unfit(state: &State, market: &MarketView) -> BTreeSet<SpecId> {
             }
         };
         let (tries, _) = machines.into_iter().fold((0, Time(0)), count);
-        let is_offered = |spec| state.recent_joins().any(|(.., join)| join.has_recogniser(spec));
+        let is_offered = |spec| state.recent_joins().any(|(.., join)| !join.lacks_software(spec));
         if tries >= TRIES_MAX && !state.specs.get(id).is_some_and(is_offered) {
             unfit.insert(id);
         }
@@ -297,6 +302,9 @@ fn needs(state: &State, market: &MarketView) -> Vec<Need> {
             is_upload: record.is_upload,
             slower: 0,
             recogniser: record.name().to_owned(),
+            version: Some(state.market_name(record))
+                .filter(|name| *name != record.name())
+                .map(str::to_owned),
             resources: record.resources,
             due,
         });

@@ -42,7 +42,7 @@ pub(super) fn slower<'a>(
 ) -> u64 {
     let is_guess = market
         .learning
-        .get(&need.recogniser)
+        .get(need.market_name())
         .is_some_and(|learning| learning.is_guess);
     // The sum over the workers on which a photo has ended, and the oldest photo of each other worker.
     let (mut ended, mut running) = (None::<Timing>, Vec::new());

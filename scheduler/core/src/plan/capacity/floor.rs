@@ -22,7 +22,9 @@ pub fn allows(types: &Types, pool: &Pool) -> bool {
 /// will do.
 pub fn types(now: Time, fleet: &Fleet, recogniser: &str) -> Types {
     let schedules = fleet.control.policy.schedules.iter();
-    let wants = schedules.filter(|one| !one.types.is_empty() && one.recogniser == recogniser);
+    // A schedule holds for all versions of its recogniser.
+    let name = recogniser.split_once('@').map_or(recogniser, |(name, _)| name);
+    let wants = schedules.filter(|one| !one.types.is_empty() && one.recogniser == name);
     let in_force = wants.filter(|one| one.is_active(now, 0));
     in_force.flat_map(|one| one.types.iter().cloned()).collect()
 }

@@ -155,7 +155,8 @@ pub(super) fn offers_holding<'a>(
     };
     // Pools come sorted by region.
     let mut of_region: Option<(&String, _, _)> = None;
-    for (pool, quote, speed) in fleet.market.pools_for(recogniser, photo) {
+    let name = need.map_or(recogniser, Need::market_name);
+    for (pool, quote, speed) in fleet.market.pools_for(name, photo) {
         if quote.on_demand.0 == 0 || !version.fit(quote) || is_unfit(quote) {
             continue;
         }

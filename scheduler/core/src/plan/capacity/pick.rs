@@ -75,7 +75,12 @@ pub enum Obstacle {
 
 /// What prevents buying one machine for photos that would be late (`shortfall`).
 pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
-    if !fleet.market.speeds.contains_key(&shortfall.recogniser) {
+    let need = fleet.needs.iter().find(|need| need.spec == shortfall.spec);
+    if !fleet
+        .market
+        .speeds
+        .contains_key(need.map_or(&*shortfall.recogniser, |need| need.market_name()))
+    {
         // These are the recogniser's first photos, so the market data does not cover it yet. The next update of that
         // data will say which pools can run it.
         return Obstacle::None;

@@ -165,8 +165,8 @@ fn survey<T>(
     if !fleet.units.iter().any(|unit| is_replaceable(now, unit)) {
         return None;
     }
-    let worked_on = fleet.needs.first().map(|need| &need.recogniser);
-    let recogniser = worked_on.or(floors.first().map(|floor| &floor.recogniser))?;
+    let worked_on = fleet.needs.first().map(|need| need.market_name());
+    let recogniser = worked_on.or(floors.first().map(|floor| &*floor.recogniser))?;
     let (offers, _) = ranked_offers(now, fleet, recogniser, &home(fleet));
     // Try the best pool of each size and region, not only the best pool overall. The overall best may have large
     // machines, which cost little per photo but more per hour than the small machine to be replaced.

@@ -49,9 +49,12 @@ impl<'a> Loads<'a> {
         let mut max: BTreeMap<&str, u64> = BTreeMap::new();
         for need in &self.0.needs {
             let photos = need.photos();
-            *max.entry(&need.recogniser).or_default() += photos;
+            *max.entry(need.market_name()).or_default() += photos;
         }
         for (name, photos) in before.iter().flatten() {
+            // These counts know no versions. They are taken for the one that has photos now.
+            let need = self.0.needs.iter().find(|need| need.recogniser == *name);
+            let name = need.map_or(&**name, |need| need.market_name());
             let one = max.entry(name).or_default();
             *one = (*one).max(*photos);
         }
@@ -82,7 +85,7 @@ fn can_handle(rates: &Rates, load: &BTreeMap<&str, u64>, policy: &BuyingPolicy) 
 /// Adds the throughput of machines of `pool` to `rates`. `halves` counts half machines.
 fn add<'a>(fleet: &'a Fleet, rates: &mut Rates<'a>, pool: &Pool, halves: u32) {
     for (name, speeds) in &fleet.market.speeds {
-        let needs = fleet.needs.iter().filter(|need| need.recogniser == *name);
+        let needs = fleet.needs.iter().filter(|need| need.market_name() == name);
         let slower = needs.map(|need| need.slower).max().unwrap_or(0);
         let rate = speeds.get(pool).map_or(0, |speed| {
             RATE / u128::from(speed.slowed(slower).us_per_photo.max(1))
@@ -190,7 +193,7 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
     let Some(large) = large.into_iter().find(|one| halved(one) && half_idle(one)) else {
         return Vec::new();
     };
-    let (offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
+    let (offers, _) = ranked_offers(now, fleet, fleet.needs[0].market_name(), &home(fleet));
     let cheap = offers
         .iter()
         .filter(|offer| offer.price().0 <= large.unit.price.0 / 2);

@@ -114,6 +114,7 @@ fn fleet(due: &[(Option<Time>, u64)]) -> Fleet {
         due: due.to_vec(),
         is_upload: Default::default(),
         slower: Default::default(),
+        version: None,
     };
     Fleet {
         control: Control {

@@ -35,7 +35,7 @@ pub fn buys(now: Time, fleet: &Fleet) -> Vec<Buy> {
 fn buy(now: Time, fleet: &Fleet, need: &Need) -> Option<Buy> {
     let (policy, promising) = (
         &fleet.control.policy,
-        &fleet.market.learning.get(&need.recogniser)?.promising,
+        &fleet.market.learning.get(need.market_name())?.promising,
     );
     let under_way = || {
         fleet

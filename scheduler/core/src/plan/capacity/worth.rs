@@ -51,7 +51,7 @@ pub fn works_for(fleet: &Fleet, need: &Need, ready: u64) -> Option<u64> {
 /// millionths of USD. While the photos' time is a mere guess, only deadlines count: the first machines will tell.
 fn minute(fleet: &Fleet, need: &Need) -> (u64, u64) {
     let costs = least(fleet, need, |speed| speed.machine.0);
-    let learning = fleet.market.learning.get(&need.recogniser);
+    let learning = fleet.market.learning.get(need.market_name());
     if learning.is_some_and(|learning| learning.is_guess) && need.slower == 0 {
         return (costs, 0);
     }
@@ -91,7 +91,7 @@ pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
 
 /// The least of some figure, over all pools that can run the photos.
 fn least(fleet: &Fleet, need: &Need, of: impl Fn(&Speed) -> u64) -> u64 {
-    let speeds = fleet.market.speeds_for(&need.recogniser, Some(&need.resources));
+    let speeds = fleet.market.speeds_for(need.market_name(), Some(&need.resources));
     let best = speeds.and_then(|speeds| speeds.values().min_by_key(|speed| of(speed)));
     best.map_or(0, |speed| of(&speed.slowed(need.slower)))
 }

@@ -18,7 +18,7 @@ pub struct MeasuredSpeed {
     pub at: Time,
 }
 
-/// All measured speeds, by the recogniser's name (without its digest) and the instance type.
+/// All measured speeds, by [the recogniser's name](State::measured_name) and the instance type.
 pub struct Measures {
     pub(crate) table: Table<(String, String), MeasuredSpeed>,
 }
@@ -42,6 +42,11 @@ impl Measures {
         self.table.iter()
     }
 
+    /// The names of the measured recognisers, without versions. A name may come twice.
+    pub fn recognisers(&self) -> impl Iterator<Item = &str> {
+        self.iter().filter_map(|((name, _), _)| name.split('@').next())
+    }
+
     pub(crate) fn check(&self) {
         self.table.check();
         assert!(self.table.len() <= MEASURES_KEPT);
@@ -61,7 +66,9 @@ impl State {
         context: &mut Context,
         speeds: &[(String, String, u64)],
     ) -> Result<Reply, CommandError> {
-        let is_sound = |name: &str| !name.is_empty() && name.len() <= NAME_BYTES_MAX;
+        let has_versions = self.version() >= crate::version::VERSION_SPEEDS;
+        let bytes_max = NAME_BYTES_MAX + if has_versions { "@01234567".len() } else { 0 };
+        let is_sound = |name: &str| !name.is_empty() && name.len() <= bytes_max;
         for (recogniser, kind, us_per_photo) in speeds.iter().take(MEASURED_PER_ENTRY_MAX) {
             if !is_sound(recogniser) || !is_sound(kind) || !(1..=PACE_US_MAX).contains(us_per_photo) {
                 continue;

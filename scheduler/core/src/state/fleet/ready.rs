@@ -159,11 +159,11 @@ impl State {
         }
     }
 
-    /// The name, without digest, of the recogniser that ran the attempts in `ended`; empty if their job was deleted.
+    /// The name under which the speeds of the attempts in `ended` are measured; empty if their job was deleted.
     pub(crate) fn recogniser_of(&self, ended: &EndedAttempts) -> String {
         let spec = self.jobs.get_in(ended.env, ended.job).map(|job| job.spec);
         let spec = spec.and_then(|spec| self.specs.get(spec));
-        spec.map_or_else(String::new, |spec| spec.name().to_owned())
+        spec.map_or_else(String::new, |spec| self.measured_name(spec).to_owned())
     }
 }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::{Join, Open, Pushed, Spec};
 use crate::limits::{INSTALLED_KEPT, VERSIONS_MAX};
+use crate::records::Added;
 use crate::records::table::Table;
 use crate::reply::CommandError;
 use crate::state::State;
@@ -66,6 +67,9 @@ pub struct Version {
     pub photos: u64,
     /// What its attempts have cost, in millionths of USD.
     pub cost: u64,
+    /// How long a photo took on the pusher's machine, in µs; 0: not measured.
+    #[serde(with = "Added::<17, 3>")]
+    pub photo_us: u64,
 }
 
 /// Whether a version gets photos.
@@ -201,6 +205,16 @@ impl Recognisers {
         };
         let id = chosen(environment).or_else(|| chosen(ALL))?;
         Some((id, self.versions.get(id)?))
+    }
+
+    /// The version whose speeds stand for its name, as schedules, spares and forecasts use it. That is the one for all
+    /// environments. Else it is the first environment's, unless workers bring a recogniser of this name.
+    pub fn usual(&self, name: &str) -> Option<VersionId> {
+        let is_installed = self.installed.get(&name.to_owned()).is_some();
+        let mut choices = self
+            .choices_of(name)
+            .filter(|(environment, _)| *environment == ALL || !is_installed);
+        choices.find_map(|(_, choice)| choice.current)
     }
 
     /// The version `NAME@PREFIX`, among those that `is_seen` selects.
@@ -391,6 +405,25 @@ impl State {
             spec.to_mut().is_upload = true;
         }
         Ok(spec)
+    }
+
+    /// The name under which [`State::measures`] has the speeds of a spec: `NAME@PREFIX` for a pushed version.
+    pub fn measured_name<'a>(&self, spec: &'a Spec) -> &'a str {
+        if spec.pushed.is_some() && self.version() >= crate::version::VERSION_SPEEDS {
+            &spec.recogniser
+        } else {
+            spec.name()
+        }
+    }
+
+    /// The name under which the market has them. There, the [usual](Recognisers::usual) version has the plain name.
+    pub fn market_name<'a>(&self, spec: &'a Spec) -> &'a str {
+        match spec.pushed {
+            Some(pushed) if self.recognisers.usual(spec.name()) != Some(pushed.version) => {
+                self.measured_name(spec)
+            }
+            _ => spec.name(),
+        }
     }
 
     /// The id of the spec that a job would get now, if another job has it already.

@@ -22,7 +22,13 @@ impl State {
         if let Some(earlier) = self.workers.named(&join.name) {
             let known = self.workers.get_mut(earlier).expect("a live session");
             // A worker that joined before the cluster knew of pushed versions now says what it offers to them.
-            if known.join == *join || known.join == join.clone().before_push() {
+            if [
+                join.clone(),
+                join.clone().without_disk(),
+                join.clone().before_push(),
+            ]
+            .contains(&known.join)
+            {
                 known.join = join.clone();
                 // The same agent process asked twice to join: its first session continues.
                 return Ok(Reply::Joined { worker: earlier });

@@ -40,8 +40,11 @@ impl State {
             let mut bought = self.recent_joins().filter(|(_, id, _)| *id == job.spec);
             return match bought.find(|(.., join)| !join.could_run(spec)) {
                 None => "there is no worker",
-                Some((.., join)) if join.has_recogniser(spec) => {
+                Some((.., join)) if !join.lacks_software(spec) => {
                     "there is no worker; a machine that was bought for it was too small"
+                }
+                Some((.., join)) if join.has_recogniser(spec) => {
+                    "there is no worker; the image of a machine that was bought for it has no driver for its GPU"
                 }
                 Some(_) => "there is no worker; a machine that was bought for it lacked its recogniser",
             };

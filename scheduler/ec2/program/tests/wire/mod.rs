@@ -20,7 +20,8 @@ use tokio::net::TcpListener;
 /// The AWS region of the driver that [`ec2`] returns.
 pub const REGION: &str = "eu-west-1";
 
-fn region() -> Region {
+/// A region with two zones, and an image for one architecture.
+pub fn region() -> Region {
     Region {
         name: REGION.to_owned(),
         template: "lt-0a".to_owned(),
@@ -33,6 +34,8 @@ fn region() -> Region {
             .into(),
         notices: String::new(),
         public_addresses: None,
+        disk_gib: None,
+        gpu: None,
     }
 }
 

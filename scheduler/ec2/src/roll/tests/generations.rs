@@ -50,6 +50,8 @@ impl Cluster {
             subnets: BTreeMap::new(),
             notices: String::new(),
             public_addresses: None,
+            disk_gib: None,
+            gpu: None,
         };
         let mut cluster = Cluster {
             state: State::new(),

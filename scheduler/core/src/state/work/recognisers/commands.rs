@@ -9,6 +9,7 @@ use crate::event::Fact;
 use crate::limits::{
     CONCURRENCY_MAX, ENVIRONMENTS_MAX, VERSION_PARTS_MAX, VERSION_SECRET_BYTES_MAX, VERSIONS_MAX,
 };
+use crate::records::Added;
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, Platform, Resources};
@@ -46,6 +47,9 @@ pub struct NewVersion {
     pub contents: Contents,
     /// False: its name shall mean it once it has passed its trial.
     pub keeps_current: bool,
+    /// How long a photo took on the pusher's machine, in µs; 0: not measured.
+    #[serde(with = "Added::<17, 2>")]
+    pub photo_us: u64,
 }
 
 impl NewVersion {
@@ -163,6 +167,10 @@ impl State {
             Some(known) => known.clone(),
             None => self.new_version(context, new)?,
         };
+        // The pusher may have measured the memory too, and an earlier push may have measured nothing.
+        if new.photo_us > 0 {
+            (version.photo_us, version.resources) = (new.photo_us, new.resources);
+        }
         if matches!(version.status, Status::Broken(_)) {
             let env = match &*new.environment {
                 ALL => self.environment(context)?,
@@ -227,6 +235,7 @@ impl State {
             loads: Vec::new(),
             photos: 0,
             cost: 0,
+            photo_us: 0,
         })
     }
 
