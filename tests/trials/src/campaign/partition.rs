@@ -14,7 +14,7 @@ use rebound_scheduler::config::TlsMode;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{Common, REST, Record, SERVERS, Stage, WITHIN, campaign, in_ms, normal, skipped};
+use super::{Common, REST, Record, SERVERS, Stage, WITHIN, campaign, in_ms, lead, normal, skipped};
 
 /// The cluster must work normally again within this time after the network heals.
 const NORMAL_WITHIN: Duration = Duration::from_secs(10);
@@ -179,7 +179,13 @@ async fn one(
     kind: Break,
     lasts: Duration,
 ) -> Result<Broken, Failure> {
-    let (leader, _) = stage.drill.cluster.leader(WITHIN).await?;
+    let (mut leader, _) = stage.drill.cluster.leader(WITHIN).await?;
+    if kind == Break::Agents {
+        // After an earlier break, the agents may reach this leader through a relay, and a cut would hit nothing. They
+        // connect directly to a new leader.
+        leader = lead(stage.drill.cluster, leader, false).await?;
+        normal(stage.drill.cluster).await?;
+    }
     let (before, _) = stage.drill.acknowledged();
     let begun = Instant::now();
     let network = &*stage.with;
