@@ -105,6 +105,8 @@ impl Printed {
     pub fn text(&self, from: u64, max_bytes: usize) -> String {
         let from = (from.saturating_sub(self.start) as usize).min(self.kept.len());
         let text = self.secrets.hide(String::from_utf8_lossy(&self.kept[from..]));
+        // A colour may have split a secret.
+        let text = self.secrets.hide(without_colours(&text).into());
         let text = text.trim_end();
         let end = &text[text.ceil_char_boundary(text.len().saturating_sub(max_bytes))..];
         let plain = |c: char| if c.is_control() && c != '\n' { ' ' } else { c };
@@ -126,6 +128,17 @@ impl Printed {
             words => format!("{what}: {words}"),
         }
     }
+}
+
+/// Drops the codes that colour a terminal. Flask and many loggers print them into pipes too.
+fn without_colours(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let first = parts.next();
+    let rest = parts.map(|part| {
+        let after_numbers = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+        after_numbers.strip_prefix('m').unwrap_or(part)
+    });
+    first.into_iter().chain(rest).collect()
 }
 
 /// True if a file begins like a picture. Its bytes tell nobody anything, and its metadata has much everyday text.
@@ -160,6 +173,13 @@ mod tests {
         printed.push(b"line");
         assert_eq!(printed.text(0, 100), r#"a [secret] b "[secret]" c [secret]"#);
         assert_eq!(printed.text(0, 4), "ret]");
+    }
+
+    #[test]
+    fn colours_leave_no_trace_and_show_no_secret() {
+        let mut printed = Printed::new(Secrets::new([&"tangerine".to_owned()].into_iter()));
+        printed.push(b"\x1b[35m\x1b[1;4mPOST\x1b[0m tan\x1b[1mgerine\x1b[m");
+        assert_eq!(printed.text(0, 100), "POST [secret]");
     }
 
     #[test]

@@ -128,14 +128,14 @@ fn last_words_that_quote_the_file_are_left_out() {
 
 #[test]
 fn only_the_last_words_are_told_without_control_characters() {
-    let script = r#"i=0; while [ $i -lt 3000 ]; do echo line$i; i=$((i+1)); done >&2; printf '\033[31mred' >&2; exit 1"#;
+    let script = r#"i=0; while [ $i -lt 3000 ]; do echo line$i; i=$((i+1)); done >&2; printf '\033[31mred\007bell' >&2; exit 1"#;
     let failure = sh(script, LONG, None).unwrap_err();
     assert!(
         failure.message.len() < LAST_WORDS_BYTES + 100,
         "{}",
         failure.message.len()
     );
-    assert!(failure.message.ends_with("line2999\n [31mred"), "{failure}");
+    assert!(failure.message.ends_with("line2999\nred bell"), "{failure}");
 }
 
 #[test]
