@@ -117,7 +117,11 @@ def apply(world):
 def first_report(world):
     """The manual's very lines after the apply."""
     enter, policy, *upload, report = MANUAL[[one.startswith("tofu init") for one in MANUAL].index(True) + 1 :]
-    if not (ROOT / "agent/recognisers/shelf-large").exists():
+    if (ROOT / "agent/recognisers/shelf-large").exists():
+        # The package has the recognisers beside its programs. `rebound` also looks in its working folder.
+        (world.module.folder / "agent").unlink(missing_ok=True)
+        (world.module.folder / "agent").symlink_to(ROOT / "agent")
+    else:
         # The world reaches no model hub. A folder with this name counts first.
         small = shutil.copytree(
             ROOT / "agent/recognisers/shelf", world.module.folder / "shelf-large", dirs_exist_ok=True
