@@ -342,7 +342,7 @@ def test_the_earlier_files_are_upgraded_without_a_loss(account, tmp_path):
     new = module.apply(file_store="shelf-files/rebound/", report_copies="shelf-results/reports/")
     for name in ("cluster", "profiles", "security_groups"):
         assert new[name] == old[name]
-    expected = tomllib.loads(old["cloud"].replace("version  = 1", "version  = 2"))["cloud"]
+    expected = tomllib.loads(old["cloud"].replace("version  = 1", "version  = 2\ndisk_gib = 20"))["cloud"]
     assert tomllib.loads(new["cloud"])["cloud"] == expected | {"identity": "/opt/rebound/amazon-identity.pem"}
     for role in new["profiles"].values():
         names = account.client("iam").list_role_policies(RoleName=role)["PolicyNames"]
