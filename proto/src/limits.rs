@@ -9,8 +9,8 @@ pub const URI_BYTES_MAX: usize = 4_096;
 /// Largest uploaded photo, in bytes.
 pub const UPLOAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-/// The further time that an upload over HTTP earns with so many bytes. One that brings 2 KiB a second never runs out of
-/// time, and one that drips cannot hold a server's memory for ever.
+/// An upload over HTTP earns one more second for each 2 KiB of `bytes`. At that speed it never runs out of time. An
+/// upload that drips cannot hold a server's memory for ever.
 pub fn time_for_upload(bytes: usize) -> std::time::Duration {
     std::time::Duration::from_micros(bytes as u64 * 1_000_000 / 2048)
 }

@@ -15,7 +15,7 @@ use rebound_client::file_digest;
 use super::VersionError;
 use super::parts::{self, Stored};
 
-/// Entries go when they have not been used for so long, or when newer ones take so many bytes.
+/// A sweep deletes an entry that nobody has used for 14 days, or if newer entries take 20 GiB.
 const KEPT_FOR: Duration = Duration::from_secs(14 * 24 * 3600);
 const KEPT_BYTES: u64 = 20 << 30;
 

@@ -64,7 +64,7 @@ struct Cutter<'a> {
 }
 
 impl Cutter<'_> {
-    /// Ends the present part, and waits until at most so many are in work.
+    /// Ends the present part. Then waits until at most `in_work_max` parts are still being compressed.
     fn cut(&mut self, in_work_max: usize) -> io::Result<()> {
         let (part, folder) = (std::mem::take(&mut self.part), self.folder.to_owned());
         if !part.is_empty() {

@@ -19,8 +19,8 @@ use super::{Version, VersionError, cache};
 
 /// Maximum number of parts that are sent at once.
 const PARTS_AT_ONCE_MAX: usize = 6;
-/// One part is on its way for each so many bytes a second that the line has carried. On a slow line, more would only
-/// make each other wait, and all be lost with the connection.
+/// A push sends one part at a time for each 500 kB a second that the line has carried. On a slow line, more parts would
+/// only delay each other, and a broken connection would lose them all.
 const BYTES_PER_S_FOR_A_PART: f64 = 500_000.0;
 
 /// The cluster deletes parts that nobody has named for six hours. So a long push names all of them this often.

@@ -26,14 +26,14 @@ use super::{Version, VersionError};
 use crate::cmd::delegate::AGENT;
 pub use failed::Failed;
 
-/// A photo gets so many times its limit, so that the user learns how long it needs.
+/// A trial gives a photo ten times its limit, and a minute at least. So the user learns how long it needs.
 const PATIENCE: u64 = 10;
 const PATIENCE_MS_MIN: u64 = 60_000;
 
 /// A photo that took less is read again, since the first also pays for warming up.
 const READ_AGAIN_BELOW_MS: u64 = 10_000;
 
-/// After a load has taken so long, the user learns what it may be doing.
+/// After 45 s of loading, the trial tells the user what the model may be doing.
 const SLOW_AFTER: Duration = Duration::from_secs(45);
 const SLOW_LOAD: &str = "It still loads. A wrong `port` or `ping_path`, or a server that hides an error, looks the same until \
      `load_timeout_ms` is over. Then you get its log.";

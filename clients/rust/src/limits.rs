@@ -18,7 +18,7 @@ pub const VERSION_PART_TIMEOUT: Duration = Duration::from_secs(300);
 pub const TRY_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 /// The same for a try that sends or gets a file: the largest one then needs 25 kB a second.
 pub const FILE_TIME_MAX: Duration = Duration::from_secs(3 * 3600);
-/// A server confirms the bytes of a request each time that it has got about so many.
+/// A server confirms the bytes of a request about every 1.5 MB.
 pub(crate) const UNSEEN_BYTES_MAX: usize = 1_500_000;
 /// Until then, a line is assumed to carry 50 kB a second.
 pub(crate) const BYTES_PER_MS_MIN: usize = 50;

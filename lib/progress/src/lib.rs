@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 pub use body::Body;
 pub use connection::Connection;
 
-/// So many bytes count as progress. A source that drips single bytes is therefore silent.
+/// A transfer makes progress with each 16 KiB. A source that drips single bytes is therefore silent.
 pub const STEP_BYTES: usize = 16 * 1024;
 
 /// When a transfer last moved. The transfer calls [`Progress::moved`] or is wrapped, and its caller waits in
@@ -37,7 +37,7 @@ struct State {
 pub struct Silence(pub Duration);
 
 impl Progress {
-    /// Notes that so many bytes were sent or received.
+    /// Counts `bytes` as sent or received.
     pub fn moved(&self, bytes: usize) {
         let mut state = self.state();
         state.bytes += bytes;
