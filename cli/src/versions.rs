@@ -147,7 +147,7 @@ impl Version {
             root,
             downloads_key,
         };
-        version.check_size()?;
+        check_size(version.unpacked_bytes())?;
         Ok(version)
     }
 
@@ -167,13 +167,6 @@ impl Version {
     /// What it takes on a worker's disk, in bytes.
     pub fn unpacked_bytes(&self) -> u64 {
         self.layers().map(|stored| stored.layer.bytes).sum()
-    }
-
-    fn check_size(&self) -> Result<(), VersionError> {
-        if self.unpacked_bytes() > MAX_VERSION_BYTES {
-            return Err(too_large());
-        }
-        Ok(())
     }
 
     fn parts(&self) -> BTreeSet<String> {
@@ -227,6 +220,13 @@ fn with_package(manifest: &str, package: &Package) -> Result<String, VersionErro
 
 fn wrong(error: ManifestError) -> VersionError {
     VersionError::Input(error.to_string())
+}
+
+fn check_size(unpacked_bytes: u64) -> Result<(), VersionError> {
+    if unpacked_bytes > MAX_VERSION_BYTES {
+        return Err(too_large());
+    }
+    Ok(())
 }
 
 fn too_large() -> VersionError {

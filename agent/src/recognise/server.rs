@@ -165,9 +165,11 @@ impl Server<'_> {
             let (mut ping, mut before) = (std::pin::pin!(ping), 0);
             loop {
                 let waited = timeout(limit, &mut ping).await;
-                if waited.is_ok() || std::mem::replace(&mut before, progress()) >= before {
+                let reached = progress();
+                if waited.is_ok() || reached <= before {
                     return waited;
                 }
+                before = reached;
             }
         };
         let waited = tokio::select! {

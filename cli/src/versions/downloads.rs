@@ -97,7 +97,7 @@ impl Version {
         self.downloads = Some(Packed::get(&self.downloads_key, |folder| {
             tree.pack(Target::Downloads, folder)
         })?);
-        self.check_size()?;
+        super::check_size(self.unpacked_bytes())?;
         Ok(true)
     }
 

@@ -71,7 +71,7 @@ pub fn read(manifest: &Manifest) -> Result<Tree, VersionError> {
     listed.iter().chain(&sample).try_for_each(|file| insert(file))?;
     // The worker writes it. So a changed setting sends no layer again.
     tree.retain(|path, _| path != Path::new(MANIFEST_FILE));
-    tree.check_size()?;
+    super::check_size(tree.bytes())?;
     Ok(tree)
 }
 

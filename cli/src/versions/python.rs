@@ -61,9 +61,10 @@ pub fn pack(
         Tree::of_root(&root.0)?.pack(Target::Root, folder)
     })?;
 
+    let files = packed.files()?;
     let cuda = format!(
         "{}/opt/venv/lib/*/site-packages/nvidia",
-        Pattern::escape(&packed.files()?.to_string_lossy())
+        Pattern::escape(&files.to_string_lossy())
     );
     if !wants_gpu && glob(&cuda).is_ok_and(|mut found| found.next().is_some()) {
         out.note(&format!(
@@ -76,11 +77,7 @@ pub fn pack(
 
     package.arch = Some(Arch::OURS);
     let mut set = |name: &str, value: String| package.env.insert(name.into(), value);
-    if packed
-        .files()?
-        .join(conda::PREFIX.trim_start_matches('/'))
-        .exists()
-    {
+    if files.join(conda::PREFIX.trim_start_matches('/')).exists() {
         set("PATH", format!("/opt/venv/bin:{}/bin:/usr/bin", conda::PREFIX));
         set("LD_LIBRARY_PATH", format!("{}/lib", conda::PREFIX));
     } else {

@@ -8,7 +8,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rebound_agent_protocol::layer::{MAX_ENTRIES, MAX_VERSION_BYTES};
+use rebound_agent_protocol::layer::MAX_ENTRIES;
 use rebound_agent_protocol::manifest::{Arch, Target};
 use tar::{EntryType, Header};
 use walkdir::WalkDir;
@@ -95,13 +95,6 @@ impl Tree {
     /// The length of all files together.
     pub fn bytes(&self) -> u64 {
         self.0.values().map(Entry::bytes).sum()
-    }
-
-    pub fn check_size(&self) -> Result<(), VersionError> {
-        if self.bytes() > MAX_VERSION_BYTES {
-            return Err(super::too_large());
-        }
-        Ok(())
     }
 
     /// The files that get layers of their own, with their lengths.

@@ -17,7 +17,7 @@ use rebound_agent_protocol::manifest::{
 use rebound_agent_protocol::process::Process;
 use rebound_agent_protocol::usage::{Usage, memory_below};
 use rebound_agent_protocol::version::Folders;
-use rebound_console::output::Out;
+use rebound_console::output::{Out, clean};
 use rebound_console::sibling;
 use serde::Serialize;
 
@@ -114,6 +114,13 @@ pub fn obstacle(version: &Version) -> Option<String> {
             String::from_utf8_lossy(&output.stderr).trim()
         )),
         Err(error) => Some(format!("{AGENT} must be beside this program: {error}")),
+    }
+}
+
+/// Shows what the model printed, with a bar before each line.
+pub fn show_log(log: &str, out: &mut Out) {
+    for line in log.lines() {
+        out.note(&format!("| {}", clean(line)));
     }
 }
 

@@ -144,9 +144,8 @@ fn run(script: &Path, part: &str) -> Result<(), Failure> {
         Ok(())
     } else {
         Err(Failure::failed(
-            "the recogniser could not be fetched: that needs the network and the system package python3-venv. Or name a \
-             folder that has it with --recognisers: /opt/rebound/recognisers of the package, or agent/recognisers of a \
-             clone after `make models`",
+            "the recogniser could not be fetched: that needs the network and the system package python3-venv. The package \
+             of Rebound has it in /opt/rebound/recognisers, and a clone in agent/recognisers after `make models`",
         ))
     }
 }

@@ -107,6 +107,9 @@ impl Root {
 
     /// Adds a folder unless the version has one. Links on the way to it stay.
     pub fn add_missing_folder(&self, path: &Path) -> io::Result<()> {
+        if self.resolve(path).is_some() {
+            return Ok(());
+        }
         let followed = path.ancestors().find_map(|known| {
             let real = self.resolve(known)?;
             Some(
@@ -115,10 +118,7 @@ impl Root {
                     .join(path.strip_prefix(known).ok()?),
             )
         });
-        match self.resolve(path) {
-            Some(_) => Ok(()),
-            None => fs::create_dir_all(self.own(followed.as_deref().unwrap_or(path))),
-        }
+        fs::create_dir_all(self.own(followed.as_deref().unwrap_or(path)))
     }
 
     fn upper(&self) -> PathBuf {

@@ -7,7 +7,7 @@ use indicatif::HumanBytes;
 use rebound_agent_protocol::manifest::Arch;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Out, clean, duration};
+use rebound_console::output::{Out, duration};
 
 use crate::versions::trial::{self, Failed, Measured};
 use crate::versions::{Image, Source, Version};
@@ -55,9 +55,7 @@ pub fn run(ctx: &mut Context, args: TryArgs) -> Result<Exit, Failure> {
     }
     let tried = trial::run(&mut version, photo.as_deref(), out)?;
     let measured = tried.map_err(|failed| failure(&version, &failed, out))?;
-    for line in measured.log.lines() {
-        out.note(&format!("| {}", clean(line)));
-    }
+    trial::show_log(&measured.log, out);
     out.one(&measured, |out, measured| out.line(&measured.output.to_string()))?;
     judge(&version, &measured, out).map(|()| Exit::Ok)
 }

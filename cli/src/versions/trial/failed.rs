@@ -1,7 +1,7 @@
 //! What the log of a failed trial means. Start with [`Failed`].
 
 use rebound_agent_protocol::process::LoadError;
-use rebound_console::output::{Out, clean};
+use rebound_console::output::Out;
 
 /// Words of programs that find no network, in lower case.
 const NO_NETWORK: &[&str] = &[
@@ -129,9 +129,7 @@ impl Failed {
 
     /// Shows the log, and what it usually means.
     pub fn show(&self, out: &mut Out) {
-        for line in self.log.lines() {
-            out.note(&format!("| {}", clean(line)));
-        }
+        super::show_log(&self.log, out);
         if let Some((_, hint)) = HINTS.iter().find(|(signs, _)| self.mentions(signs)) {
             out.note(hint);
         }
