@@ -148,6 +148,11 @@ def main():
         wrong = [misfit for place in here if (misfit := place.misfit(source))]
         misfits += wrong
         planted[file] = "" if wrong else plant(lines, here, number)
+        if file.endswith(".toml"):
+            try:
+                tomllib.loads(planted[file])
+            except tomllib.TOMLDecodeError as error:
+                misfits.append(f"{file} is no valid TOML with the lines of {here[0].where}: {error}")
     if misfits:
         how = "Write the lines down as they are in the source now, with one more beside them if there are several such places"
         sys.exit("\n".join(misfits) + f"\n{how}: see tests/planted/README.md.")
