@@ -17,6 +17,7 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
+import harness
 from harness import ENVIRON, ROOT, Cluster, temporary_cluster, until
 from pushing import Model
 
@@ -28,6 +29,8 @@ SERVE = re.findall(r"```python\n(.*?)```", (ROOT / "docs/apps/MODELS.md").read_t
 SERVE = SERVE.replace('"resnet18.a1_in1k", pretrained=True', '"resnet18", checkpoint_path="model.safetensors"')
 # Without micromamba, the version has the same PyTorch as the peers.
 ENVIRON["PATH"] = os.defpath
+# The first push packs and tries 3 GB, which takes minutes.
+harness.COMMAND_TIMEOUT_S = 1800
 
 # Both peers load the model, read one photo, and then read all photos for each line on stdin.
 PEER = """

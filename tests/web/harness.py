@@ -30,6 +30,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rebo
 RECOGNISERS = Path(os.environ.get("REBOUND_RECOGNISERS") or ROOT / "agent/recognisers")
 # The programs must see none of the caller's own clusters, logins and settings.
 ENVIRON = {name: value for name, value in os.environ.items() if not name.startswith("REBOUND_")}
+COMMAND_TIMEOUT_S = 300
 
 # A recogniser that costs nothing. It finds no words, answers the "sha256" of the photo, and fails on an empty file.
 DIGEST = r"""
@@ -62,7 +63,7 @@ def rebound(words: Sequence[object], config: Path, variables: dict[str, str]) ->
     path = f"{Path(sys.executable).parent}:{ENVIRON['PATH']}"
     environ = ENVIRON | {"XDG_CONFIG_HOME": str(config), "PATH": path} | variables
     command = [str(word) for word in [PROGRAMS / "rebound", *words]]
-    return subprocess.run(command, capture_output=True, text=True, env=environ, timeout=300)
+    return subprocess.run(command, capture_output=True, text=True, env=environ, timeout=COMMAND_TIMEOUT_S)
 
 
 def need(name: str, is_met: object, remedy: str) -> None:
