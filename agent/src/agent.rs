@@ -174,6 +174,7 @@ async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
 /// News of a task's fetch or attempt.
 enum Completion {
     Delayed(TaskKey),
+    Awaits(TaskKey, v1::Awaited, u32),
     /// True while the task waits for its recogniser.
     Loading(TaskKey, bool),
     Fetched(TaskKey, Result<Fetched, Failure>),
@@ -343,6 +344,7 @@ impl Agent {
     fn completion_input(&mut self, completion: Completion) -> Input {
         match completion {
             Completion::Delayed(task) => Input::Delayed { task },
+            Completion::Awaits(task, awaited, percent) => Input::Awaits(task, awaited, percent),
             Completion::Loading(task, waits) => Input::Loading { task, waits },
             Completion::Fetched(task, outcome) => {
                 // Drop the photo if its fetch was cancelled meanwhile.

@@ -197,8 +197,8 @@ pub struct Options {
     #[serde(default)]
     pub allow_folder: Vec<PathBuf>,
 
-    /// For how long a photo is fetched again while its source is busy or unreachable, before an attempt fails; default:
-    /// 300
+    /// For how long a photo is fetched again while its source is busy, before an attempt fails. If the source gives no
+    /// photo at all, none fails; default: 300
     #[arg(long, value_name = "SECONDS")]
     pub retry_source_secs: Option<u64>,
 

@@ -155,7 +155,7 @@ impl Galleries {
                 if !tell.is_closed() {
                     warn!(job, recogniser = version.manifest.name, "{why}");
                 }
-                Failure::new(v1::Cause::Fetch, why)
+                Failure::new(crate::remote::cause_of(&status, v1::Cause::Setup), why)
             });
             tell.send_replace(Some(found));
         });

@@ -16,6 +16,7 @@ pub mod address;
 pub mod agent;
 pub mod bench;
 pub mod config;
+mod crawl;
 pub mod credentials;
 pub mod data_dir;
 pub mod fetch;

@@ -17,7 +17,7 @@ pub struct Writer;
 impl io::Write for Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         for line in String::from_utf8_lossy(bytes).lines() {
-            tail().push(&hide_signatures(line));
+            tail().push(&rebound_text::hide_signatures(line));
         }
         Ok(bytes.len())
     }
@@ -34,31 +34,4 @@ pub fn unsent(sent: &mut usize) -> Option<v1::AgentMessage> {
     (!lines.is_empty()).then_some(v1::AgentMessage {
         body: Some(v1::agent_message::Body::Log(v1::LogLines { lines })),
     })
-}
-
-/// Removes user, password and query from each URL. The agent logs none of them, but it quotes other programs.
-fn hide_signatures(line: &str) -> String {
-    let (mut shown, mut rest) = (String::new(), line);
-    while let Some(colon) = rest.find("://") {
-        let start = rest[..colon]
-            .trim_end_matches(|c: char| c.is_ascii_alphanumeric())
-            .len();
-        let end = rest[colon..]
-            .find([' ', '"'])
-            .map_or(rest.len(), |length| colon + length);
-        shown += &rest[..start];
-        shown += &rebound_text::photo_uri(&rest[start..end]);
-        rest = &rest[end..];
-    }
-    shown + rest
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn urls_lose_what_grants_access() {
-        let line = r#"why="https://ann:pw@a.example/1.jpg?sig=x" really? ä=http://b.example/?token=y"#;
-        let shown = r#"why="https://a.example/1.jpg" really? ä=http://b.example/"#;
-        assert_eq!(super::hide_signatures(line), shown);
-    }
 }

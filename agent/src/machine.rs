@@ -36,6 +36,7 @@ mod random;
 mod schedule;
 mod session;
 mod slots;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -52,6 +53,7 @@ use pace::Timings;
 pub use photos::Uri;
 pub use session::SavedSession;
 use session::{LinkState, Session};
+use steps::Timelines;
 use work::Work;
 
 /// Name of the built-in recogniser, which needs neither a photo nor a child process.
@@ -164,6 +166,8 @@ pub struct AttemptNotes {
     pub version: Option<[u8; 4]>,
     /// The end of what that recogniser printed, as UTF-8.
     pub log: Bytes,
+    /// Its steps, counted back from its end. The state machine fills them in.
+    pub steps: rebound_proto::agent::Steps,
 }
 
 impl AttemptNotes {
@@ -175,6 +179,7 @@ impl AttemptNotes {
         AttemptNotes {
             version: first.map(u32::to_be_bytes),
             log: log.into(),
+            steps: Default::default(),
         }
     }
 }
@@ -259,6 +264,8 @@ pub enum Input {
         /// The task whose photo is delayed.
         task: TaskKey,
     },
+    /// The fetch of this task waits for this now. Of a version, so many percent have arrived.
+    Awaits(TaskKey, v1::Awaited, u32),
     /// The fetch of a photo ended.
     Fetched {
         /// The task whose photo was fetched.
@@ -395,6 +402,7 @@ pub struct Machine {
     work: Work,
     outbox: Outbox,
     timings: Timings,
+    timelines: Timelines,
     leave: Option<Departure>,
     exited: bool,
     counts: Counters,
@@ -428,6 +436,7 @@ impl Machine {
             work,
             outbox,
             timings: Timings::default(),
+            timelines: Timelines::default(),
             leave: None,
             exited: false,
             counts: Counters::default(),
@@ -467,6 +476,7 @@ impl Machine {
             Input::Disconnected => self.link = LinkState::Down,
             Input::Server(message) => self.on_server_message(now, message, out),
             Input::Delayed { task } => self.delayed(now, task),
+            Input::Awaits(task, awaited, percent) => self.timelines.awaits(task, awaited, percent),
             Input::Fetched { task, outcome } => self.on_fetched(now, task, outcome, out),
             Input::Finished { task, outcome, notes } => self.on_finished(now, task, outcome, notes, out),
             Input::Loading { task, waits } => self.on_loading(now, task, waits),

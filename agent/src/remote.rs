@@ -3,7 +3,9 @@
 //! They use the connection of the agent's stream, so they need no handshake, and their server is reachable.
 
 use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,15 +20,17 @@ use rebound_proto::v1::gallery_request::News;
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 use tracing::debug;
 
+use crate::crawl::unless_crawling;
+
 /// How often a call is tried. Time in which no leader speaks uses up no tries.
 const TRIES: u32 = 9;
-/// How often a call is tried while the file store is unavailable: for two minutes.
-const TRIES_IF_UNAVAILABLE: u32 = 44;
+/// For how long a call is tried while the file store is unavailable or silent.
+const UNAVAILABLE_FOR: Duration = Duration::from_secs(120);
 /// The pause after a call's first failure. It doubles six times, so that [`TRIES`] take 10 s.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// Time limit of one question to the leader.
@@ -234,7 +238,8 @@ impl Remote {
     where
         Sent: Future<Output = Result<A, Status>>,
     {
-        let (mut channels, mut tries) = (self.channel.clone(), 0);
+        let (mut channels, mut tries, mut restarts) = (self.channel.clone(), 0, 0);
+        let mut failing_since = None;
         loop {
             let channel = channels
                 .wait_for(Option::is_some)
@@ -243,23 +248,33 @@ impl Remote {
                 .and_then(|channel| channel.clone());
             let channel = channel.ok_or_else(|| Status::cancelled("the agent ends"))?;
             let sent = send(GalleriesClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX));
+            let begun = Instant::now();
             let answer = tokio::select! {
-                answer = progress.watch(limit, sent) => answer,
+                answer = unless_crawling(restarts, progress, progress.watch(limit, sent)) => answer,
                 // The agent has given this server up. That is not the call's failure.
-                Ok(()) = channels.changed() => continue,
+                Ok(()) = channels.changed() => {
+                    failing_since = None;
+                    continue;
+                }
             };
             let status = match answer {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded(format!("no answer within {} s", limit.as_secs())),
+                Some(Ok(Ok(answer))) => return Ok(answer),
+                Some(Ok(Err(status))) => status,
+                Some(Err(_)) => Status::deadline_exceeded(format!("no answer within {} s", limit.as_secs())),
+                None => {
+                    restarts += 1;
+                    continue;
+                }
             };
             tries += 1;
-            let max = if status.code() == Code::Unavailable {
-                TRIES_IF_UNAVAILABLE
+            // A long transfer that breaks has not failed for all its time.
+            let failed = begun.max(Instant::now().checked_sub(limit).unwrap_or(begun));
+            let is_over = if is_of_store(&status) {
+                failing_since.get_or_insert(failed).elapsed() >= UNAVAILABLE_FOR
             } else {
-                TRIES
+                tries >= TRIES
             };
-            if tries >= max
+            if is_over
                 || matches!(
                     status.code(),
                     Code::NotFound | Code::OutOfRange | Code::Unimplemented
@@ -318,7 +333,28 @@ async fn next_part(mut file: tokio::fs::File) -> Option<(v1::PutFileRequest, tok
     (read > 0).then_some((part, file))
 }
 
+/// Marks the status of a failure of this worker's disk.
+#[derive(Debug, thiserror::Error)]
+#[error("this worker's disk: {0}")]
+struct DiskError(std::io::Error);
+
 /// A failure of this worker's disk.
 pub(crate) fn disk(error: std::io::Error) -> Status {
-    Status::internal(format!("this worker's disk: {error}"))
+    let error = DiskError(error);
+    let mut status = Status::internal(error.to_string());
+    status.set_source(Arc::new(error));
+    status
+}
+
+fn is_of_store(status: &Status) -> bool {
+    matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded)
+}
+
+/// Whose fault a failed call is: the store's, this worker's, or else that of `otherwise`.
+pub(crate) fn cause_of(status: &Status, otherwise: v1::Cause) -> v1::Cause {
+    match status.source() {
+        Some(source) if source.is::<DiskError>() => v1::Cause::Setup,
+        _ if is_of_store(status) => v1::Cause::Store,
+        _ => otherwise,
+    }
 }

@@ -11,12 +11,15 @@
 mod attempt;
 mod child;
 mod gpus;
+mod memory;
 mod pool;
 mod self_test;
+pub mod wear;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -83,6 +86,8 @@ pub struct Version {
     pub secrets: BTreeMap<String, String>,
     /// The folders that stay for as long as a pushed version is in use.
     pub folders: Vec<Arc<OwnFolder>>,
+    /// True once one of its processes was found [worn](wear).
+    pub wears_out: AtomicBool,
 }
 
 impl Version {
@@ -92,6 +97,7 @@ impl Version {
             manifest,
             secrets: BTreeMap::new(),
             folders: Vec::new(),
+            wears_out: AtomicBool::default(),
         })
     }
 

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use rebound_agent_protocol::layer::{MAX_VERSION_BYTES, room_for};
@@ -18,23 +19,31 @@ use rebound_agent_protocol::manifest::{Layer, Manifest};
 use rebound_agent_protocol::version::Folders;
 use rebound_proto::v1;
 use tokio::sync::watch;
-use tonic::Status;
+use tonic::{Code, Status};
 use tracing::{info, warn};
 
 use crate::data_dir::{self, OwnFolder};
 use crate::fetch::signed::SignedUrls;
 use crate::machine::Failure;
-use crate::remote::{Remote, disk};
+use crate::remote::{Remote, cause_of, disk};
 use crate::runner::{Runner, Version};
-use download::Download;
+use download::{Arrived, Download};
 
 /// How many versions stay on the disk although nothing uses them. Those that were used last stay.
 const VERSIONS_KEPT: usize = 4;
 /// How many layers are fetched at once.
 const LAYERS_AT_ONCE: usize = 3;
 
-/// Gets a version, or why there is none, as soon as that is known.
-type Fetch = watch::Receiver<Option<Result<Arc<Version>, Failure>>>;
+/// How often a photo hears how far its version is.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+
+/// The fetch of one version.
+#[derive(Clone)]
+struct Fetch {
+    /// Gets the version, or why there is none, as soon as that is known.
+    outcome: watch::Receiver<Option<Result<Arc<Version>, Failure>>>,
+    arrived: Arc<Arrived>,
+}
 
 /// The pushed versions on this worker. Clones share all state.
 #[derive(Clone)]
@@ -66,39 +75,58 @@ impl Versions {
         })))
     }
 
-    /// The recogniser of a spec. Fetches a pushed version if need be, once for all callers.
-    pub async fn get(&self, spec: &v1::Spec, remote: &Remote) -> Result<Arc<Version>, Failure> {
+    /// The recogniser of a spec. Fetches a pushed version if need be, once for all callers. Meanwhile it awaits `tell`
+    /// once a second, with the percent that have arrived.
+    pub async fn get<Told: Future<Output = ()>>(
+        &self,
+        spec: &v1::Spec,
+        remote: &Remote,
+        tell: impl Fn(u32) -> Told,
+    ) -> Result<Arc<Version>, Failure> {
         if spec.version.is_empty() {
             return self.0.runner.installed(&spec.recogniser);
         }
-        let mut fetch = self.fetch(spec, remote);
-        let fetched = fetch
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|fetched| fetched.clone());
-        fetched.unwrap_or_else(|| Err(Failure::new(v1::Cause::Released, "the agent ends")))
+        let Fetch { mut outcome, arrived } = self.fetch(spec, remote);
+        loop {
+            let fetched = async { outcome.wait_for(Option::is_some).await.ok()?.clone() };
+            match tokio::time::timeout(TELL_EVERY, fetched).await {
+                Ok(fetched) => {
+                    return fetched
+                        .unwrap_or_else(|| Err(Failure::new(v1::Cause::Released, "the agent ends")));
+                }
+                Err(_) => tell(arrived.percent()).await,
+            }
+        }
     }
 
     /// The fetch of a version. It goes on when the photo that has begun it is taken away.
     fn fetch(&self, spec: &v1::Spec, remote: &Remote) -> Fetch {
         let (digest, mut versions) = (hex::encode(&spec.version), self.0.versions());
-        versions.retain(|(_, fetch)| !matches!(*fetch.borrow(), Some(Err(_))));
+        versions.retain(|(_, fetch)| !matches!(*fetch.outcome.borrow(), Some(Err(_))));
         let known = versions.iter().position(|(known, _)| *known == digest);
         let fetch = known.map(|at| versions.remove(at).1).unwrap_or_else(|| {
-            let (tell, fetch) = watch::channel(None);
+            let ((tell, outcome), arrived) = (watch::channel(None), Arc::<Arrived>::default());
+            let fetch = Fetch {
+                outcome,
+                arrived: arrived.clone(),
+            };
             let (shared, remote, digest) = (self.0.clone(), remote.clone(), digest.clone());
             let recogniser = spec.recogniser.clone();
             tokio::spawn(async move {
                 let begun = Instant::now();
-                let fetched = shared.fetch(&remote, &digest).await.map_err(|status| {
+                let fetched = shared.fetch(&remote, &digest, &arrived).await.map_err(|status| {
                     warn!(
                         recogniser,
                         why = status.message(),
                         "a pushed version cannot be fetched"
                     );
+                    let cause = match status.code() {
+                        // The photo that has begun the fetch was taken away, and with it the right to the files.
+                        Code::PermissionDenied => v1::Cause::Released,
+                        _ => cause_of(&status, v1::Cause::Setup),
+                    };
                     Failure::new(
-                        v1::Cause::Fetch,
+                        cause,
                         format!("{recogniser} cannot be fetched: {}", status.message()),
                     )
                 });
@@ -123,7 +151,8 @@ impl Versions {
 fn forget_unused(versions: &mut Vec<(String, Fetch)>, kept: usize) {
     let mut unused = 0;
     versions.retain(|(_, fetch)| {
-        let is_unused = matches!(&*fetch.borrow(), Some(Ok(version)) if Arc::strong_count(version) == 1);
+        let is_unused =
+            matches!(&*fetch.outcome.borrow(), Some(Ok(version)) if Arc::strong_count(version) == 1);
         unused += usize::from(is_unused);
         !is_unused || unused <= kept
     });
@@ -138,8 +167,8 @@ impl Shared {
         self.layers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn fetch(&self, remote: &Remote, digest: &str) -> Result<Arc<Version>, Status> {
-        let download = Download::new(remote, digest, &self.s3);
+    async fn fetch(&self, remote: &Remote, digest: &str, arrived: &Arrived) -> Result<Arc<Version>, Status> {
+        let download = Download::new(remote, digest, &self.s3, arrived);
         let own = Arc::new(OwnFolder::new_in(&self.folder).map_err(disk)?);
         let (text, secrets) = tokio::try_join!(download.file(digest), remote.version_secrets(digest))?;
         let manifest = Manifest::parse(&Folders(own.path()).recogniser(), &text);
@@ -160,6 +189,7 @@ impl Shared {
         merged.await.map_err(io::Error::other).flatten().map_err(disk)?;
         folders.push(own);
         Ok(Arc::new(Version {
+            wears_out: false.into(),
             manifest,
             secrets,
             folders,
@@ -177,6 +207,7 @@ impl Shared {
         let _turn = self.turn.lock().await;
         let here = Vec::from_iter(layers.iter().map(known));
         self.make_room(lacking(&here)).await?;
+        download.arrived.of.store(lacking(&here), Ordering::Relaxed);
         let get = async |(layer, here): (&Layer, Option<Arc<OwnFolder>>)| {
             if let Some(folder) = here {
                 return Ok::<_, Status>(folder);

@@ -185,3 +185,36 @@ fn a_drain_is_taken_back_until_the_worker_has_ended() {
     assert!(gone.stderr.contains("start its agent again"), "{gone:?}");
     assert_eq!(fake.run(&["worker", "resume", "w3"]).code, 4);
 }
+
+#[test]
+fn failed_photos_of_many_jobs_are_chosen_by_name_and_retried_once() {
+    let fake = Fake::start();
+    for (id, name, photo) in [
+        (5, "visit", "bad"),
+        (6, "visit", "good"),
+        (7, "other", "bad"),
+        (8, "visit", "bad"),
+    ] {
+        fake.world()
+            .done_job(id, name, "noop", &[format!("file:///p/{photo}{id}.jpg")]);
+    }
+    let retry = |more: &[&str]| {
+        let done = fake.run(&[&["-o", "json", "job", "retry", "--name", "visit"], more].concat());
+        assert_eq!(done.code, 0, "{done:?}");
+        Vec::from_iter(
+            ids(&done.json())
+                .iter()
+                .flat_map(|id| fake.world().jobs[id].photos.clone()),
+        )
+    };
+    assert_eq!(retry(&["--cause", "store"]), [""; 0]);
+    assert_eq!(retry(&["--since", "1h"]), [""; 0]);
+    assert_eq!(retry(&[]), ["file:///p/bad5.jpg", "file:///p/bad8.jpg"]);
+    assert_eq!(retry(&[]), [""; 0]);
+    assert_eq!(fake.run(&["job", "retry"]).code, 2);
+    assert!(
+        fake.run(&["job", "retry", "--cause", "s3"])
+            .stderr
+            .contains("there are")
+    );
+}

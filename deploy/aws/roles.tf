@@ -12,6 +12,7 @@ locals {
 
   # The policies that need only the values of `aws_iam_role_policy.own`, each with the roles that get it.
   policies = {
+    alarms         = local.has_servers ? ["controller"] : []
     backups        = local.has_servers ? ["controller"] : []
     boot           = local.has_servers ? ["controller"] : []
     copies         = var.report_copies == null ? [] : local.server_roles

@@ -48,7 +48,7 @@ locals {
     market     = { fetch_prices = true, nat = "none" }
     files      = { bucket = try("s3://${local.file_store}", null) }
     reports    = { copy_to = try("s3://${var.report_copies}", null) }
-    cloudwatch = { region = local.home, load = var.metrics }
+    cloudwatch = { region = local.home, load = var.metrics, alarm_topic = one(aws_sns_topic.alarms[*].arn) }
     sleep      = var.sleep
 
     # A new server gets all history as one snapshot. Servers accept 64 GiB by default.

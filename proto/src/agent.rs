@@ -8,6 +8,27 @@ pub const NOTICE_MARGIN_US: u64 = 15_000_000;
 /// Longest duration that an agent reports, in µs.
 pub const MAX_PACE_US: u64 = 3_600_000_000;
 
+/// How many steps of an attempt an agent times.
+pub const STEPS: usize = 5;
+
+/// For each [`Step`], how many ms before some moment it began; 0: the attempt has skipped it or has not reached it.
+pub type Steps = [u32; STEPS];
+
+/// The steps of an attempt, in order. Each is an index into [`Steps`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// The worker has got the task.
+    Assigned,
+    /// It fetches the photo, its version and its gallery.
+    Fetching,
+    /// The photo waits for a slot.
+    Fetched,
+    /// The photo has a slot, and waits for its model.
+    Loading,
+    /// The recogniser has the photo.
+    Reading,
+}
+
 /// Weight of a new value in a moving average: 1/SMOOTHING.
 const SMOOTHING: u64 = 8;
 

@@ -254,6 +254,18 @@ pub enum Cause {
     TakenBack = 10,
     /// The photo's deadline had passed, and the job drops late photos. Never retried.
     Dropped = 11,
+    /// The causes from here on use up no attempt, unless the leader has reason to blame the photo after all.
+    ///
+    /// The cluster's file store did not give the photo, its gallery or its version, or did not take its answer.
+    Store = 12,
+    /// The photo's bucket or web server gives no photos.
+    Source = 13,
+    /// S3 refused the photo, and the worker cannot tell whether it is missing or the bucket refuses all.
+    Denied = 14,
+    /// The worker could not get ready for the photo: its disk failed, or the recogniser does not fit there or does not load.
+    Setup = 15,
+    /// A new process of the recogniser ran out of memory.
+    Memory = 16,
 }
 impl Cause {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -274,6 +286,11 @@ impl Cause {
             Self::Quarantined => "CAUSE_QUARANTINED",
             Self::TakenBack => "CAUSE_TAKEN_BACK",
             Self::Dropped => "CAUSE_DROPPED",
+            Self::Store => "CAUSE_STORE",
+            Self::Source => "CAUSE_SOURCE",
+            Self::Denied => "CAUSE_DENIED",
+            Self::Setup => "CAUSE_SETUP",
+            Self::Memory => "CAUSE_MEMORY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -291,6 +308,11 @@ impl Cause {
             "CAUSE_QUARANTINED" => Some(Self::Quarantined),
             "CAUSE_TAKEN_BACK" => Some(Self::TakenBack),
             "CAUSE_DROPPED" => Some(Self::Dropped),
+            "CAUSE_STORE" => Some(Self::Store),
+            "CAUSE_SOURCE" => Some(Self::Source),
+            "CAUSE_DENIED" => Some(Self::Denied),
+            "CAUSE_SETUP" => Some(Self::Setup),
+            "CAUSE_MEMORY" => Some(Self::Memory),
             _ => None,
         }
     }
@@ -466,6 +488,29 @@ pub struct ServerCondition {
     /// Only a leader has one.
     #[prost(message, optional, tag = "3")]
     pub verdict: ::core::option::Option<ClusterVerdict>,
+    /// Absent until the server has tested its ways out.
+    #[prost(message, optional, tag = "4")]
+    pub self_test: ::core::option::Option<SelfTest>,
+}
+/// What a server has found when it last tested its ways out.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SelfTest {
+    /// Rises with each test.
+    #[prost(uint64, tag = "1")]
+    pub rounds: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub broken: ::prost::alloc::vec::Vec<BrokenOutlet>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BrokenOutlet {
+    /// store | disk | cloud | queue
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// For the store `reads` or `writes`, for the cloud its region, for a queue its name.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
 }
 /// What `rebound check` says with its default thresholds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1175,6 +1220,17 @@ pub mod peers_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnoseRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnoseReply {
+    /// Its file of settings in TOML, with all defaults.
+    #[prost(string, tag = "1")]
+    pub settings: ::prost::alloc::string::String,
+    /// The oldest first. URLs lack user, password and query.
+    #[prost(string, repeated, tag = "2")]
+    pub log: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetPlaceRequest {
@@ -1563,6 +1619,27 @@ pub struct TaskReply {
     /// For each attempt during which the recogniser printed something, the oldest first.
     #[prost(message, repeated, tag = "31")]
     pub logs: ::prost::alloc::vec::Vec<AttemptLog>,
+    /// What has happened to the photo, the oldest first.
+    #[prost(message, repeated, tag = "32")]
+    pub timeline: ::prost::alloc::vec::Vec<TaskStep>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TaskStep {
+    /// By the cluster's clock; 0: not known.
+    #[prost(uint64, tag = "1")]
+    pub at_us: u64,
+    /// waiting | assigned | fetching | fetched | loading | reading | ended | succeeded | failed. `ended` is the end of an
+    /// attempt after which the photo waits again.
+    #[prost(string, tag = "2")]
+    pub step: ::prost::alloc::string::String,
+    /// 0: no worker had the photo.
+    #[prost(uint64, tag = "3")]
+    pub worker: u64,
+    #[prost(enumeration = "Cause", tag = "4")]
+    pub cause: i32,
+    /// The error message, or what a fetch waits for.
+    #[prost(string, tag = "5")]
+    pub detail: ::prost::alloc::string::String,
 }
 /// The end of what a recogniser printed during an attempt: 8 KiB if the attempt failed, else 1 KiB.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1775,6 +1852,10 @@ pub struct VitalsReply {
     /// The widest come first.
     #[prost(message, repeated, tag = "37")]
     pub avoided: ::prost::alloc::vec::Vec<AvoidedPart>,
+    /// What an operator should know, although it raises no alarm by itself: why nothing is bought, and which recognisers
+    /// get more memory than they ask for.
+    #[prost(string, repeated, tag = "38")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {
@@ -3230,6 +3311,28 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("rebound.v1.Operator", "Status"));
             self.inner.unary(req, path, codec).await
         }
+        /// The settings and the last log lines of the server that is called. That server need not be the leader.
+        pub async fn diagnose(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::DiagnoseReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Operator/Diagnose",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Operator", "Diagnose"));
+            self.inner.unary(req, path, codec).await
+        }
         /// The figures by which monitoring judges the whole cluster. The leader answers.
         pub async fn vitals(
             &mut self,
@@ -3714,6 +3817,11 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusReply>, tonic::Status>;
+        /// The settings and the last log lines of the server that is called. That server need not be the leader.
+        async fn diagnose(
+            &self,
+            request: tonic::Request<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::DiagnoseReply>, tonic::Status>;
         /// The figures by which monitoring judges the whole cluster. The leader answers.
         async fn vitals(
             &self,
@@ -3949,6 +4057,49 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Operator/Diagnose" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiagnoseSvc<T: Operator>(pub Arc<T>);
+                    impl<T: Operator> tonic::server::UnaryService<super::DiagnoseRequest>
+                    for DiagnoseSvc<T> {
+                        type Response = super::DiagnoseReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiagnoseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::diagnose(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiagnoseSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5011,6 +5162,27 @@ pub struct Heartbeat {
     /// Jobs with photos that wait for their source, such as a server that answers 503. At most 64 entries.
     #[prost(message, repeated, tag = "10")]
     pub delayed: ::prost::alloc::vec::Vec<Delayed>,
+    /// The photos that are being fetched or read, the oldest first. At most 64 entries.
+    #[prost(message, repeated, tag = "11")]
+    pub underway: ::prost::alloc::vec::Vec<Underway>,
+}
+/// How far one photo is.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Underway {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    #[prost(uint64, tag = "2")]
+    pub given: u64,
+    #[prost(uint64, tag = "3")]
+    pub task: u64,
+    /// As in `ResultRun`, counted back from now.
+    #[prost(uint32, repeated, tag = "4")]
+    pub steps_ms: ::prost::alloc::vec::Vec<u32>,
+    #[prost(enumeration = "Awaited", tag = "5")]
+    pub awaited: i32,
+    /// How much of a version has arrived.
+    #[prost(uint32, tag = "6")]
+    pub percent: u32,
 }
 /// Photos of one job that the agent tries to fetch again. They take no slot, and later photos start before them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5095,6 +5267,10 @@ pub struct ResultRun {
     /// What the recogniser printed during each attempt, as UTF-8. Empty if it printed nothing during any.
     #[prost(bytes = "bytes", repeated, tag = "12")]
     pub logs: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Five values for each task, or none at all: how long before the attempt's end it was assigned, began to be fetched,
+    /// was fetched, began to wait for its model, and began to be read. 0: it skipped that step.
+    #[prost(uint32, repeated, tag = "13")]
+    pub steps_ms: ::prost::alloc::vec::Vec<u32>,
 }
 /// The agent wants to leave the cluster: assign it nothing more. It returns unstarted tasks as results with
 /// CAUSE_RELEASED.
@@ -5252,6 +5428,36 @@ pub struct AnswerRun {
     pub given: u64,
     #[prost(enumeration = "Verdict", tag = "5")]
     pub verdict: i32,
+}
+/// What the fetch of a photo waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Awaited {
+    Photo = 0,
+    Version = 1,
+    Gallery = 2,
+}
+impl Awaited {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Photo => "AWAITED_PHOTO",
+            Self::Version => "AWAITED_VERSION",
+            Self::Gallery => "AWAITED_GALLERY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "AWAITED_PHOTO" => Some(Self::Photo),
+            "AWAITED_VERSION" => Some(Self::Version),
+            "AWAITED_GALLERY" => Some(Self::Gallery),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -505,9 +505,8 @@ impl Node {
                 spec.resources.milli_cpu,
             )
         });
-        let usual = |name, environment| state.recognisers.usual_resources(name, environment);
         let visits = state.active_visits(state.now()).into_keys();
-        let expected = visits.map(|(env, name)| (name, usual(name, state.environment_name(env))));
+        let expected = visits.map(|(env, name)| (name, state.usual_resources(env, name)));
         let waiting = specs.iter().map(|spec| (state.market_name(spec), spec.resources));
         for (name, resources) in expected.chain(waiting) {
             let want = (name.to_owned(), resources);
@@ -522,7 +521,7 @@ impl Node {
                 wants.push(
                     known
                         .cloned()
-                        .unwrap_or_else(|| (name.to_owned(), usual(name, ""))),
+                        .unwrap_or_else(|| (name.to_owned(), state.usual_resources(EnvId::default(), name))),
                 );
             }
         }

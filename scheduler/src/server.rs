@@ -37,7 +37,8 @@ use crate::drivers::store::StoreError;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
 use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
-use crate::tasks::{alarms, backups, cloudwatch, notices, roll};
+use crate::tasks::outlets::Outlets;
+use crate::tasks::{alarm_mail, alarms, backups, cloudwatch, notices, roll};
 use crate::telemetry;
 
 mod account;
@@ -52,6 +53,7 @@ mod join;
 mod listen;
 mod plugin;
 mod recover;
+mod systemd;
 mod verdict;
 
 use account::ThisAccount;
@@ -140,6 +142,14 @@ impl Server {
         users.update(replica.state());
         let holders = ConfiguredHolders::open(&config, roster.clone()).map_err(StartError::Files)?;
         let monitor = alarms::Monitor::start(config.clone(), roster.clone(), holders.folder.clone(), &handle);
+        let outlets = Outlets {
+            config: config.clone(),
+            roster: roster.clone(),
+            folder: holders.folder.clone(),
+            cloud: cloud.clone(),
+            node: handle.clone(),
+        };
+        tokio::spawn(outlets.watch(control.clone()));
         let (own_copies, files) = (holders.own.clone(), Files::new(holders));
         let host = ThisServer {
             billed: billed::setup(&config),
@@ -239,6 +249,16 @@ impl Server {
         if let Some(to) = &config.cloudwatch {
             // Alarms need a name that is known before the cluster begins, and that outlasts a restore.
             let cluster = config.cloud.cluster_tag(roster.cluster());
+            if let Some(topic) = to.alarm_topic.clone() {
+                let (access, node) = (Access::or_local(to.address), handle.clone());
+                tokio::spawn(alarm_mail::send(
+                    topic,
+                    access,
+                    cluster.clone(),
+                    node,
+                    roster.clone(),
+                ));
+            }
             tokio::spawn(cloudwatch::export(
                 to.clone(),
                 cluster,
@@ -453,6 +473,8 @@ pub fn main_as(mut config: Config, start: &Start, plugin: Plugin, build: Build) 
         Err(error) => return fail(&StartError::Thread(error)),
     };
     let end = runtime.block_on(async {
+        let node = watch::Sender::new(None);
+        tokio::spawn(systemd::keep_alive(node.subscribe()));
         let created = match start {
             Start::Init => init::init(&config).await,
             Start::Join(address) => join(&config, &build, address).await,
@@ -463,7 +485,10 @@ pub fn main_as(mut config: Config, start: &Start, plugin: Plugin, build: Build) 
             return fail(&error);
         }
         match Server::start_with(config, build, start, plugin).await {
-            Ok(server) => run(server).await,
+            Ok(server) => {
+                node.send_replace(Some(server.handle.clone()));
+                run(server).await
+            }
             Err(error) => fail(&error),
         }
     });

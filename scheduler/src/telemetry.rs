@@ -14,6 +14,7 @@ use rebound_core::types::{MicroUsd, ReplicaId, micros};
 use rebound_service::backend::NodeStatus;
 use rebound_service::backend::incidents::{self, Failure};
 use rebound_sqs::reader::Counter;
+use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 
 use crate::config::LoggingConfig;
 
@@ -34,6 +35,7 @@ mod facts;
 mod files;
 mod latency;
 pub mod list;
+pub(crate) mod log_copy;
 mod reading;
 mod rolls;
 mod sentences;
@@ -96,9 +98,11 @@ pub fn logging(config: &LoggingConfig, targets: &[&str]) {
     let filter = rebound_alarms::log_filter(&config.filter, "rebound_scheduler", &parts);
     let filter = tracing_subscriber::EnvFilter::try_new(filter)
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
+    // Libraries may print requests and keys at the lower levels, so those stay on this machine.
+    let copy = (|| log_copy::Writer).with_max_level(tracing::Level::INFO);
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr);
+        .with_writer(std::io::stderr.and(copy));
     // Tests may have installed another subscriber for log lines; keep it.
     let _ = if config.json {
         builder.json().try_init()

@@ -522,6 +522,7 @@ impl Model {
         }
         match report.cause {
             None => self.end(index, task),
+            Some(_) if report.is_excused && !self.drops(task) => drop(self.held.remove(&task)),
             Some(cause) => self.failed(index, task, cause),
         }
     }
@@ -540,12 +541,16 @@ impl Model {
         let deaths = self.deaths.entry(task).or_default();
         *deaths += u64::from(matches!(cause, Cause::Crashed | Cause::Timeout));
         let quarantined = !cause.is_loss() && *deaths >= self.settings.max_deaths;
-        let dropped = self.drop_late.contains(&task.0) && task.1 < self.late_to(task.0);
-        if over || quarantined || dropped {
+        if over || quarantined || self.drops(task) {
             self.end(index, task);
         } else {
             self.held.remove(&task);
         }
+    }
+
+    /// True if the task is late, and its job drops such tasks.
+    fn drops(&self, (job, task): (JobId, u64)) -> bool {
+        self.drop_late.contains(&job) && task < self.late_to(job)
     }
 
     fn end(&mut self, index: Index, task: (JobId, u64)) {

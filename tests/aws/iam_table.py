@@ -313,6 +313,8 @@ ROWS: list[tuple[str, str, str, dict[str, str], bool]] = [
     ("resize", "iam:PassRole", ADMIN, TO_EC2, False),
     ("lend", "sts:AssumeRole", ROLE, {}, True),
     ("lend", "sts:AssumeRole", ADMIN, {}, False),
+    ("alarms", "sns:Publish", f"{TOPICS}rebound-{CLUSTER}-alarms", {}, True),
+    ("alarms", "sns:Publish", f"{TOPICS}orders", {}, False),
     ("daily", "sns:Publish", f"{TOPICS}rebound-{CLUSTER}-daily", {}, True),
     ("daily", "sns:Publish", f"{TOPICS}rebound-{CLUSTER}-daily-north", {}, True),
     ("daily", "sns:Publish", f"{TOPICS}orders", {}, False),

@@ -181,7 +181,7 @@ class Predictor(BasePredictor):
     assert "name 'SETUP' is not defined" in model.try_push().stderr
     (model.folder / "predict.py").write_text(program.replace("SETUP", "1"))
     model.push()
-    good, bad = model.read([b"abc", b"x"], "--parameters", '{"scale": 10}')
+    good, bad = model.read([b"abc", b"\x01"], "--parameters", '{"scale": 10}')
     assert (good["output"], bad["outcome"]) == ({"ratio": 30}, "failed")
     assert "ZeroDivisionError" in bad["message"]
 

@@ -7,6 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::Completion;
 use crate::galleries::Galleries;
 use crate::machine::{Failure, TaskKey};
+use crate::remote::cause_of;
 use crate::results::ResultCopier;
 use crate::runner::Executed;
 
@@ -36,7 +37,7 @@ impl AttemptReporter {
                     .await;
                 stored.map_err(|why| {
                     Failure::new(
-                        Cause::Fetch,
+                        cause_of(&why, Cause::Fetch),
                         format!("its answer cannot be stored: {}", why.message()),
                     )
                 })?;

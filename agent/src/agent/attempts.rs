@@ -30,10 +30,13 @@ impl Agent {
         let room = (!is_pushed).then(|| fetcher.request_space(&uri));
         let fetching = tokio::spawn(async move {
             // Sending fails only if the agent's loop has ended; then nothing matters.
-            let tell = async |news| drop(done.send(news).await);
+            let tell = |news| done.send(news).map(drop);
             let fetch = async {
                 let remote = galleries.remote(task);
-                let version = versions.get(&spec, &remote).await?;
+                let awaits = |awaited, percent| tell(Completion::Awaits(task, awaited, percent));
+                let version = versions
+                    .get(&spec, &remote, |percent| awaits(v1::Awaited::Version, percent))
+                    .await?;
                 if is_pushed {
                     tell(Completion::Loading(task, false)).await;
                 }
@@ -43,7 +46,15 @@ impl Agent {
                     (Photo::Here(sample), SelectedGallery::default())
                 } else {
                     let room = room.unwrap_or_else(|| fetcher.request_space(&uri));
-                    let photo = fetcher.fetch(&uri, room, &remote, tell(Completion::Delayed(task)));
+                    let photo = async {
+                        let photo = fetcher
+                            .fetch(&uri, room, &remote, tell(Completion::Delayed(task)))
+                            .await?;
+                        if version.manifest.uses_pictures() {
+                            awaits(v1::Awaited::Gallery, 0).await;
+                        }
+                        Ok(photo)
+                    };
                     tokio::try_join!(photo, galleries.of(task, &version))?
                 };
                 Ok(Fetched {

@@ -2,6 +2,9 @@
 //!
 //! The photo stays with this worker meanwhile, so it uses up no attempt. It holds neither a slot nor disk space, and
 //! only a few such photos of one source are tried at a time. So photos from other sources go on.
+//!
+//! The last photo that a source has given is its *witness*. If that fails too, the source is at fault, and the cluster
+//! gets the photo back without blame.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::FETCH_TIMEOUT;
 use super::fault::{Fault, Outlook};
 use super::web::{Download, Downloader, SpaceRequest, redacted};
+use crate::crawl::{RESTARTS, unless_crawling};
 use crate::machine::Failure;
 
 /// Pause before a photo's second try. It doubles with each try, up to [`PAUSE_MAX`], and varies by a quarter.
@@ -29,6 +33,11 @@ const TRIES_AT_ONCE: usize = 4;
 /// A fault that passes within this time gives no warning.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
+/// The witness is asked after this time. If it fails too, the worker need not wait, and its machine can end.
+const ASK_AFTER: Duration = Duration::from_secs(30);
+/// For how many sources a witness is kept.
+const WITNESSES_MAX: usize = 64;
+
 /// Downloads photos, and knows the sources for which some are waiting.
 pub(super) struct Sources {
     pub web: Downloader,
@@ -36,6 +45,8 @@ pub(super) struct Sources {
     patience: Duration,
     alarms: Alarms,
     troubled: Mutex<BTreeMap<String, Weak<Troubled>>>,
+    /// For each source: when it last gave a photo, and that photo's URI.
+    witnesses: Mutex<BTreeMap<String, (Instant, String)>>,
 }
 
 /// A source for as long as photos wait for it.
@@ -74,6 +85,7 @@ impl Sources {
             patience,
             alarms,
             troubled: Mutex::default(),
+            witnesses: Mutex::default(),
         }
     }
 
@@ -84,12 +96,37 @@ impl Sources {
         asked: SpaceRequest,
         delayed: impl Future<Output = ()>,
     ) -> Result<Download, Failure> {
+        let begun = Instant::now();
+        let mut failure = match self.load_patiently(uri, asked, delayed).await {
+            Ok(loaded) => {
+                let mut witnesses = self.witnesses();
+                if witnesses.len() >= WITNESSES_MAX {
+                    witnesses.pop_first();
+                }
+                witnesses.insert(origin(uri), (Instant::now(), uri.to_owned()));
+                return Ok(loaded);
+            }
+            Err(failure) => failure,
+        };
+        if failure.cause == Cause::Denied && self.ask_witness(uri, begun).await.is_ok() {
+            failure.cause = Cause::Fetch;
+        }
+        Err(failure)
+    }
+
+    async fn load_patiently(
+        &self,
+        uri: &str,
+        asked: SpaceRequest,
+        delayed: impl Future<Output = ()>,
+    ) -> Result<Download, Failure> {
         let known = self.lock().get(&origin(uri)).and_then(Weak::upgrade);
+        let mut tries = if self.patience.is_zero() { RESTARTS } else { 0 };
         let mut fault = if known.is_some_and(|source| source.hangs()) {
             drop(asked);
             unanswered(uri)
         } else {
-            match self.try_once(uri, asked).await {
+            match self.try_once(uri, asked, tries).await {
                 Ok(loaded) => return Ok(loaded),
                 Err(fault) => fault,
             }
@@ -97,45 +134,81 @@ impl Sources {
         if fault.outlook == Outlook::Lasting || self.patience.is_zero() {
             return Err(fault.failure);
         }
-        let (source, until, mut pause) = (self.source_of(uri), Instant::now() + self.patience, PAUSE);
+        let (source, begun, mut pause) = (self.source_of(uri), Instant::now(), PAUSE);
         source.note(&fault);
         delayed.await;
-        while Instant::now() < until {
-            let mut wait = pause.mul_f64(rand::rng().random_range(0.75..1.25));
-            if let Outlook::Passing(asked) = fault.outlook {
-                wait = wait.saturating_add(asked);
+        let mut cause = Cause::Fetch;
+        for until in [ASK_AFTER.min(self.patience), self.patience].map(|patience| begun + patience) {
+            while Instant::now() < until {
+                let mut wait = pause.mul_f64(rand::rng().random_range(0.75..1.25));
+                if let Outlook::Passing(asked) = fault.outlook {
+                    wait = wait.saturating_add(asked);
+                }
+                sleep(wait.min((begun + self.patience) - Instant::now())).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+                let _turn = source.turns.acquire().await;
+                if source.hangs() && Instant::now() >= until {
+                    break;
+                }
+                tries += 1;
+                fault = match self.try_once(uri, self.web.space.request(), tries).await {
+                    Err(fault) if fault.outlook != Outlook::Lasting => fault,
+                    ended => {
+                        source.hangs.store(false, Ordering::Relaxed);
+                        return ended.map_err(|fault| fault.failure);
+                    }
+                };
+                source.note(&fault);
             }
-            sleep(wait.min(until - Instant::now())).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-            let _turn = source.turns.acquire().await;
-            if source.hangs() && Instant::now() >= until {
+            // A witness that is gone or has expired still shows that the source answers.
+            let since = Instant::now()
+                .checked_sub(ASK_AFTER.min(self.patience) / 2)
+                .unwrap_or(begun);
+            if self
+                .ask_witness(uri, since)
+                .await
+                .is_err_and(|outlook| outlook != Some(Outlook::Lasting))
+            {
+                cause = Cause::Source;
                 break;
             }
-            fault = match self.try_once(uri, self.web.space.request()).await {
-                Err(fault) if fault.outlook != Outlook::Lasting => fault,
-                ended => {
-                    source.hangs.store(false, Ordering::Relaxed);
-                    return ended.map_err(|fault| fault.failure);
-                }
-            };
-            source.note(&fault);
         }
         let why = format!(
             "{}; it was tried for {} s",
             fault.failure.message,
-            self.patience.as_secs()
+            begun.elapsed().as_secs()
         );
-        Err(Failure::new(Cause::Fetch, why))
+        Err(Failure::new(cause, why))
     }
 
-    async fn try_once(&self, uri: &str, asked: SpaceRequest) -> Result<Download, Fault> {
+    /// Succeeds if the source of this photo has given another one since then, or does so now. The error is `None` if it
+    /// has never given one.
+    async fn ask_witness(&self, uri: &str, since: Instant) -> Result<(), Option<Outlook>> {
+        let (at, witness) = self.witnesses().get(&origin(uri)).cloned().ok_or(None)?;
+        if at > since {
+            return Ok(());
+        }
+        let loaded = self.try_once(&witness, self.web.space.request(), RESTARTS).await;
+        loaded.map(drop).map_err(|fault| Some(fault.outlook))
+    }
+
+    /// `tries`: how often the photo was tried before.
+    async fn try_once(&self, uri: &str, asked: SpaceRequest, tries: u32) -> Result<Download, Fault> {
         // Waiting for disk space has no time limit: the space is freed by recognisers that finish other photos.
         let room = self.web.space.wait(asked).await?;
         let progress = Progress::default();
-        let loaded = progress
-            .watch(FETCH_TIMEOUT, self.web.download(uri, room, &progress))
-            .await;
-        loaded.unwrap_or_else(|_| Err(unanswered(uri)))
+        let load = progress.watch(FETCH_TIMEOUT, self.web.download(uri, room, &progress));
+        match unless_crawling(tries, &progress, load).await {
+            Some(loaded) => loaded.unwrap_or_else(|_| Err(unanswered(uri))),
+            None => Err(Fault {
+                outlook: Outlook::Passing(Duration::ZERO),
+                ..unanswered(uri)
+            }),
+        }
+    }
+
+    fn witnesses(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, String)>> {
+        self.witnesses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn source_of(&self, uri: &str) -> Arc<Troubled> {

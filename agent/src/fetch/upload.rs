@@ -9,15 +9,16 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rebound_progress::{Progress, Silence};
-use rebound_proto::v1::Cause;
+use rebound_proto::v1::{Cause, PhotoUrlReply};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 use tracing::warn;
 
 use super::signed::SignedUrls;
 use super::web::{Download, Space, SpaceRequest, redacted};
+use crate::crawl::unless_crawling;
 use crate::machine::Failure;
-use crate::remote::{FILE_SILENCE, Remote, save};
+use crate::remote::{FILE_SILENCE, Remote, cause_of, save};
 
 /// How long photos come through a server after S3 has failed, or has turned out not to hold the store. A worker without
 /// a way to S3 then waits for it only this rarely.
@@ -61,18 +62,7 @@ impl Uploads {
             signed => signed?,
         };
         if !signed.url.is_empty() {
-            let progress = Progress::default();
-            let load = async {
-                save(
-                    self.s3.get(&signed.url, signed.headers).await?,
-                    to,
-                    max_bytes,
-                    &progress,
-                )
-                .await
-            };
-            let late = |silence: Silence| Err(Status::deadline_exceeded(silence.to_string()));
-            match progress.watch(FILE_SILENCE, load).await.unwrap_or_else(late) {
+            match self.load_from_s3(&signed, to, max_bytes).await {
                 Ok((bytes, digest)) if digest == signed.digest => return Ok(bytes),
                 Err(why) if !matches!(why.code(), Code::NotFound | Code::OutOfRange) => {
                     warn!(
@@ -84,8 +74,31 @@ impl Uploads {
                 _ => return remote.photo(uri, to, max_bytes).await,
             }
         }
+        // If the server fails too, the store is down, and S3 will be worth a try when it is back.
+        let bytes = remote.photo(uri, to, max_bytes).await?;
         *until() = Some(Instant::now() + WITHOUT_S3);
-        remote.photo(uri, to, max_bytes).await
+        Ok(bytes)
+    }
+
+    /// Returns the photo's length and digest.
+    async fn load_from_s3(
+        &self,
+        signed: &PhotoUrlReply,
+        to: &Path,
+        max_bytes: u64,
+    ) -> Result<(u64, String), Status> {
+        let (progress, mut restarts) = (Progress::default(), 0);
+        loop {
+            let load = async {
+                let parts = self.s3.get(&signed.url, signed.headers.clone()).await?;
+                save(parts, to, max_bytes, &progress).await
+            };
+            let late = |silence: Silence| Err(Status::deadline_exceeded(silence.to_string()));
+            match unless_crawling(restarts, &progress, progress.watch(FILE_SILENCE, load)).await {
+                Some(loaded) => return loaded.unwrap_or_else(late),
+                None => restarts += 1,
+            }
+        }
     }
 }
 
@@ -93,7 +106,7 @@ fn failure(uri: &str, status: &Status) -> Failure {
     // No other try brings back a deleted photo, or makes one smaller.
     let cause = match status.code() {
         Code::NotFound | Code::OutOfRange => Cause::Input,
-        _ => Cause::Fetch,
+        _ => cause_of(status, Cause::Fetch),
     };
     Failure::new(
         cause,

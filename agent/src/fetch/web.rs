@@ -291,7 +291,7 @@ impl Downloader {
         }
         let signed = self.buckets.url(bucket, key).await.map_err(|why| {
             Failure::new(
-                Cause::Fetch,
+                Cause::Setup,
                 format!("no signed URL can be made for {}: {why}", redacted(uri)),
             )
         })?;
@@ -432,7 +432,7 @@ impl Refused {
             // If the agent may not list the bucket, S3 answers "forbidden" for a missing object too. A missing photo
             // may be uploaded before its next attempt.
             400 | 403 if is_s3 => (
-                Cause::Fetch,
+                Cause::Denied,
                 Outlook::Lasting,
                 ": is it there, and may this worker read it?",
             ),
@@ -482,7 +482,7 @@ fn client(proxy: Option<&Proxy>) -> Result<Client, WebError> {
 
 fn disk(error: std::io::Error) -> Failure {
     Failure::new(
-        Cause::Fetch,
+        Cause::Setup,
         format!("the photo cannot be written to this worker's disk: {error}"),
     )
 }

@@ -368,10 +368,43 @@ async fn a_source_gets_the_pause_that_it_asks_for_until_patience_ends() {
         .await
         .0
         .unwrap_err();
-    assert_eq!(failure.cause, Cause::Fetch);
+    assert_eq!(failure.cause, Cause::Source);
     assert!(
         failure.message.contains("/1.jpg answered 503"),
         "{}",
         failure.message
     );
+}
+
+#[tokio::test]
+async fn a_photo_gets_the_blame_only_while_its_source_gives_another() {
+    static IS_DOWN: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
+    let place = serve(|path| {
+        match (
+            path.contains("good") && !IS_DOWN.load(Ordering::Relaxed),
+            path.contains("403"),
+        ) {
+            (true, _) => ok("photo"),
+            (false, true) => status("403 Forbidden"),
+            (false, false) => status("503 Busy"),
+        }
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let sources = Sources::new(
+        bucket_at(dir.path(), place.await),
+        Duration::from_millis(100),
+        Alarms::default(),
+    );
+    let cause = async |key: &str| {
+        let uri = format!("s3://shelf/{key}");
+        let loaded = sources.load(&uri, sources.web.space.request(), async {}).await;
+        loaded.err().map(|failure| failure.cause)
+    };
+    for (key, when_down) in [("503", Cause::Source), ("403", Cause::Denied)] {
+        IS_DOWN.store(false, Ordering::Relaxed);
+        assert_eq!(cause(&format!("good-{key}")).await, None);
+        assert_eq!(cause(key).await, Some(Cause::Fetch));
+        IS_DOWN.store(true, Ordering::Relaxed);
+        assert_eq!(cause(key).await, Some(when_down));
+    }
 }

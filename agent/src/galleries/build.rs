@@ -143,7 +143,9 @@ impl Builder<'_> {
         let cut = async {
             let fetch = || fetcher.fetch(uri, fetcher.request_space(uri), self.remote, async {});
             let photo = match fetch().await {
-                Err(failure) if failure.cause == Cause::Fetch => fetch().await,
+                Err(failure) if matches!(failure.cause, Cause::Fetch | Cause::Source | Cause::Denied) => {
+                    fetch().await
+                }
                 photo => photo,
             }?;
             let _turn = turn.acquire().await;
@@ -151,7 +153,10 @@ impl Builder<'_> {
             serde_json::from_slice(&answer).map_err(|why| Failure::new(Cause::Recogniser, why.to_string()))
         };
         let problems: Vec<Option<String>> = match cut.await {
-            Err(failure) if failure.cause == Cause::Released => {
+            Err(failure) if failure.cause == Cause::Store => {
+                return Err(Status::unavailable(failure.message));
+            }
+            Err(failure) if matches!(failure.cause, Cause::Released | Cause::Setup) => {
                 return Err(Status::internal(failure.message));
             }
             cut => cut.unwrap_or_else(|failure| vec![Some(failure.message); orders.len()]),
@@ -333,7 +338,7 @@ impl Builder<'_> {
         match describe(&self.shared.runner, self.version, file, kind).await {
             Ok(descriptor) => Ok(Ok(descriptor)),
             Err(Failure {
-                cause: Cause::Released | Cause::Fetch,
+                cause: Cause::Released | Cause::Fetch | Cause::Setup,
                 message,
             }) => Err(Status::internal(message)),
             Err(Failure { cause, message: why }) => Ok(Err(Problem { why, cause })),

@@ -2,6 +2,7 @@
 //! of lengths, one of start times, and so on.
 
 use bytes::{Bytes, BytesMut};
+use rebound_proto::agent::Steps;
 use rebound_proto::v1;
 
 use super::{Attempt, AttemptNotes, TaskKey};
@@ -48,6 +49,9 @@ fn run(attempts: &[&Attempt]) -> v1::ResultRun {
     }
     if attempts.iter().any(|one| !one.notes.log.is_empty()) {
         columns.logs = attempts.iter().map(|one| one.notes.log.clone()).collect();
+    }
+    if attempts.iter().any(|one| one.notes.steps != Steps::default()) {
+        columns.steps_ms = attempts.iter().flat_map(|one| one.notes.steps).collect();
     }
     if let Some(version) = attempts[0].notes.version {
         columns.version = Bytes::copy_from_slice(&version);
@@ -101,6 +105,7 @@ pub(crate) fn decode(run: v1::ResultRun) -> Option<Vec<Attempt>> {
             notes: AttemptNotes {
                 version: run.version[..].try_into().ok(),
                 log: run.logs.get(at).cloned().unwrap_or_default(),
+                steps: run.steps_ms.as_chunks().0.get(at).copied().unwrap_or_default(),
             },
         });
     }
@@ -127,6 +132,7 @@ mod tests {
                 notes: AttemptNotes {
                     version: (took > 2).then_some([cause as u8; 4]),
                     log: vec![b'x'; took as usize % 3].into(),
+                    steps: [took as u32 % 2, 0, 0, 0, task as u32 % 2],
                 },
             }
         })

@@ -1,6 +1,7 @@
 //! Handles the end of fetches and attempts, and spools the results.
 
 use bytes::Bytes;
+use rebound_proto::agent::Step;
 use rebound_proto::compression::compress;
 use rebound_proto::v1;
 
@@ -34,7 +35,10 @@ impl Machine {
             _ => return,
         };
         match outcome {
-            Ok(()) => self.work.set(key, fetched),
+            Ok(()) => {
+                self.work.set(key, fetched);
+                self.timelines.record(key, Step::Fetched, now.mono_us);
+            }
             Err(failure) => self.spool_failure(now, key, failure, out),
         }
     }
@@ -69,8 +73,11 @@ impl Machine {
     pub(super) fn on_loading(&mut self, now: Now, key: TaskKey, waits: bool) {
         if let Some(attempt) = self.work.slots.attempt_mut(key) {
             (attempt.loading, attempt.started_us) = (waits, now.mono_us);
+            let step = if waits { Step::Loading } else { Step::Reading };
+            self.timelines.record(key, step, now.mono_us);
         } else if self.work.state(key) == Some(TaskState::Fetching) {
             self.timings.start_fetch(key, now.mono_us);
+            self.timelines.begin(key, now.mono_us);
         }
     }
 
@@ -111,6 +118,7 @@ impl Machine {
             .saturating_sub(output.len())
             .min(FAILURE_LOG_BYTES);
         notes.log = notes.log.slice(notes.log.len().saturating_sub(room)..);
+        notes.steps = self.timelines.end(key, now.mono_us);
         let may_compress = self.compresses && cause == v1::Cause::Unspecified;
         let frame = may_compress.then(|| compress(&output)).flatten();
         let attempt = Attempt {

@@ -1,5 +1,6 @@
 //! Decides which photos start, and which are fetched ahead.
 
+use rebound_proto::agent::Step;
 use rebound_proto::v1;
 
 use super::limits::{MAX_CONCURRENCY, MAX_PREFETCH_PER_SLOT, PREFETCH_PER_SLOT};
@@ -100,6 +101,7 @@ impl Machine {
             return Next::NoResources;
         };
         self.work.set_at(index, at, TaskState::Running);
+        self.timelines.record(task, Step::Reading, now.mono_us);
         out.push(Action::Start {
             slot: slot as u32,
             task,
@@ -134,6 +136,7 @@ impl Machine {
                 let uri = self.work.runs[run].uri(at);
                 self.work.set_at(run, at, TaskState::Fetching);
                 self.timings.start_fetch(task, now.mono_us);
+                self.timelines.begin(task, now.mono_us);
                 out.push(Action::Fetch { task, uri });
             }
         }

@@ -196,6 +196,7 @@ impl Machine {
         self.work.clear(out);
         // Forget all measured durations: they are stored by spec id, and these ids are only valid in one cluster.
         self.timings = Timings::default();
+        self.timelines.follow(&self.work, now.mono_us);
         self.applied_generation = None;
         // Drop the results of other clusters. Their fence (`given`) is a log index, which refers to other work in this
         // cluster.
@@ -229,6 +230,7 @@ impl Machine {
         let told = out.len();
         let taken = self.work.adopt(desired, |key| outbox.contains(key), out);
         self.forget_fetches(&out[told..]);
+        self.timelines.follow(&self.work, now.mono_us);
         match taken {
             Ok(()) => {
                 self.applied_generation = Some(age);
@@ -388,6 +390,7 @@ impl Machine {
             paces,
             at_risk: self.at_risk,
             delayed: delayed.take(MAX_DELAYED_JOBS).collect(),
+            underway: self.timelines.for_heartbeat(work, now.mono_us),
         })));
     }
 

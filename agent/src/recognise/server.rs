@@ -165,11 +165,10 @@ impl Server<'_> {
             let (mut ping, mut before) = (std::pin::pin!(ping), 0);
             loop {
                 let waited = timeout(limit, &mut ping).await;
-                let reached = progress();
-                if waited.is_ok() || reached <= before {
-                    return waited;
+                match waited.is_err().then(&progress) {
+                    Some(reached) if reached > before => before = reached,
+                    _ => return waited,
                 }
-                before = reached;
             }
         };
         let waited = tokio::select! {

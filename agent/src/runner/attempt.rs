@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rebound_agent_protocol::frame::{self, Action, FailureCause, Outcome, Reply, Request};
+use rebound_agent_protocol::manifest::Kind;
 use rebound_agent_protocol::process::LoadError;
 use rebound_proto::v1;
 use tempfile::TempPath;
@@ -13,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::child::Child;
+use super::memory::MemoryWatch;
 use super::pool::Seat;
 use super::{
     Executed, Execution, LOAD_ATTEMPTS, LOAD_RETRY_WAIT, MAX_PHOTO_TIMEOUT, PROGRAM_GRACE, Runner, self_test,
@@ -33,12 +35,29 @@ impl Runner {
         loading: impl Fn(bool) -> Told,
     ) -> Executed {
         let (mut stop, _busy) = (std::pin::pin!(stop), Arc::downgrade(&self.busy));
-        let mut tried = 0;
+        // A trial must not meet the process whose failures have caused it.
+        let (mut tried, mut is_new) = (0, execution.spec.trial);
+        let manifest = &execution.version.manifest;
+        let is_photo = matches!(execution.action, Action::Recognise | Action::RecogniseWith(_));
         loop {
-            let seat = self.seat(&execution).await;
-            let executed = tokio::select! {
+            let seat = self.seat(&execution, is_new).await;
+            let memory = MemoryWatch::begin(manifest).filter(|_| is_photo);
+            let mut executed = tokio::select! {
                 executed = self.attempt(&seat, &execution, &loading) => Some(executed),
                 () = &mut stop => None,
+            };
+            let outcome = executed.as_mut().map(|executed| &mut executed.outcome);
+            let cause = outcome.map(|outcome| {
+                let failure = outcome.as_mut().err()?;
+                memory.inspect(|memory| memory.judge(failure));
+                Some(failure.cause)
+            });
+            // A command is a new process for each photo anyway.
+            is_new = match (cause, seat.child.get()) {
+                (Some(cause), Some(Ok(child))) if is_photo && manifest.kind != Kind::Command => {
+                    child.record(cause)
+                }
+                _ => false,
             };
             let has_ended = matches!(seat.child.get(), Some(Ok(child)) if !child.is_usable());
             if let (true, Some(Ok(child))) = (execution.alone, seat.child.get()) {
@@ -49,16 +68,16 @@ impl Runner {
                 return Failure::new(v1::Cause::Released, "it was stopped").into();
             };
             tried += 1;
-            let is_released =
-                matches!(&executed.outcome, Err(failure) if failure.cause == v1::Cause::Released);
-            if !(is_released && has_ended && tried < PROCESSES_TRIED) {
+            let is_released = cause == Some(Some(v1::Cause::Released));
+            if !(is_new || (is_released && has_ended)) || tried == PROCESSES_TRIED {
                 return executed;
             }
         }
     }
 
-    /// A photo that must run alone gets a seat without a child. The idle child that it would otherwise have got is killed.
-    async fn seat(&self, execution: &Execution) -> Arc<Seat> {
+    /// A photo that must run alone, or in a new process, gets a seat without a child. The idle child that it would
+    /// otherwise have got is killed.
+    async fn seat(&self, execution: &Execution, is_new: bool) -> Arc<Seat> {
         // If the recogniser's files were replaced while the agent ran, idle children may have either version.
         let rank = |child: &Child| {
             let is_pinned = is_pinned_to(&execution.spec.recogniser, &child.digest);
@@ -75,7 +94,9 @@ impl Runner {
             )
         };
         let seat = take(true);
-        let (true, Some(Ok(child))) = (execution.alone, seat.child.get()) else {
+        // Another photo of the slot may have started the new process already.
+        let is_shared = Arc::strong_count(&seat) > 1;
+        let (true, Some(Ok(child))) = (execution.alone || (is_new && !is_shared), seat.child.get()) else {
             return seat;
         };
         child.retire();
@@ -112,11 +133,12 @@ impl Runner {
         let child = match child {
             Ok(child) => child,
             Err(LoadError { message, log }) => {
-                // An installed recogniser was ready before, so this worker is at fault.
-                let cause = manifest
-                    .package
-                    .as_ref()
-                    .map_or(v1::Cause::Released, |_| v1::Cause::Recogniser);
+                // Only a trial asks whether the recogniser loads at all.
+                let cause = if execution.spec.trial {
+                    v1::Cause::Recogniser
+                } else {
+                    v1::Cause::Setup
+                };
                 let mut failed = Executed::from(Failure::new(
                     cause,
                     format!("{} does not load: {message}", manifest.name),
@@ -317,7 +339,7 @@ fn outcome_of(outcome: Outcome, execution: &Execution) -> Result<Bytes, Failure>
 }
 
 fn disk(error: std::io::Error) -> Failure {
-    Failure::new(v1::Cause::Fetch, format!("this worker's disk: {error}"))
+    Failure::new(v1::Cause::Setup, format!("this worker's disk: {error}"))
 }
 
 impl From<frame::Failure> for Failure {

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::gpus::Gpu;
+use super::wear::{Remedy, Wear};
 use super::{LOAD_RETRY_WAIT, MIN_CHILD_MEMORY_MIB, PROGRAM_GRACE, RunnerConfig, TREE_GRACE, Version};
 use crate::data_dir::OwnFolder;
 use crate::machine::Failure;
@@ -49,6 +50,7 @@ pub(super) struct Child {
     unanswered: AtomicU64,
     /// True once it must get no further photo.
     is_retired: AtomicBool,
+    wear: Mutex<Wear>,
     requests: mpsc::UnboundedSender<(Request, oneshot::Sender<Reply>)>,
     pub end: End,
 }
@@ -95,6 +97,7 @@ impl Child {
             gallery: Mutex::default(),
             unanswered: AtomicU64::new(0),
             is_retired: AtomicBool::new(false),
+            wear: Mutex::default(),
             requests,
             end: End(end),
         };
@@ -154,6 +157,23 @@ impl Child {
             .unwrap_or_else(PoisonError::into_inner)
             .as_deref()
             == gallery
+    }
+
+    /// Notes how an attempt has ended, and retires the child if it is worn. True if a new one must read the photo.
+    pub fn record(&self, cause: Option<v1::Cause>) -> bool {
+        let remedy = self
+            .wear
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .record(cause, &self.version.wears_out);
+        if remedy != Remedy::Keep {
+            warn!(
+                recogniser = self.version.manifest.name,
+                "a process keeps failing or lacks memory, so it ends"
+            );
+            self.retire();
+        }
+        remedy == Remedy::ReadAgain
     }
 
     /// Keeps further photos from the child.

@@ -4,18 +4,20 @@
 
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{Buf as _, Bytes};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use rebound_agent_protocol::layer::{self, PART_BYTES};
 use rebound_agent_protocol::manifest::Layer;
+use rebound_progress::Progress;
 use ring::digest::{SHA256, digest};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tonic::Status;
 use tracing::warn;
 
+use crate::crawl::unless_crawling;
 use crate::data_dir::OwnFolder;
 use crate::fetch::signed::SignedUrls;
 use crate::remote::Remote;
@@ -27,6 +29,21 @@ const MAX_FILE_BYTES: usize = PART_BYTES + PART_BYTES / 64;
 /// How often a file is asked of S3, and of a server, before the next source or the failure.
 const TRIES: u32 = 3;
 
+/// How much of a version is there, in bytes of its layers.
+#[derive(Default)]
+pub(super) struct Arrived {
+    pub bytes: AtomicU64,
+    /// 0 until its manifest has come.
+    pub of: AtomicU64,
+}
+
+impl Arrived {
+    pub fn percent(&self) -> u32 {
+        let [bytes, of] = [&self.bytes, &self.of].map(|count| count.load(Ordering::Relaxed));
+        (bytes.min(of) * 100).checked_div(of).unwrap_or(0) as u32
+    }
+}
+
 /// The download of one version.
 pub(super) struct Download<'a> {
     remote: &'a Remote,
@@ -34,16 +51,18 @@ pub(super) struct Download<'a> {
     s3: &'a SignedUrls,
     /// False once the store has turned out not to be in S3, or S3 has failed.
     tries_s3: AtomicBool,
+    pub arrived: &'a Arrived,
 }
 
 impl<'a> Download<'a> {
-    pub fn new(remote: &'a Remote, version: &'a str, s3: &'a SignedUrls) -> Self {
+    pub fn new(remote: &'a Remote, version: &'a str, s3: &'a SignedUrls, arrived: &'a Arrived) -> Self {
         let tries_s3 = AtomicBool::new(true);
         Download {
             remote,
             version,
             s3,
             tries_s3,
+            arrived,
         }
     }
 
@@ -74,11 +93,9 @@ impl<'a> Download<'a> {
         let part = spawn_blocking(move || zstd::bulk::decompress(&frame, PART_BYTES)).await;
         let unreadable =
             |why| Status::failed_precondition(format!("part {digest} cannot be decompressed: {why}"));
-        Ok(part
-            .map_err(io::Error::other)
-            .flatten()
-            .map_err(unreadable)?
-            .into())
+        let part = part.map_err(io::Error::other).flatten().map_err(unreadable)?;
+        self.arrived.bytes.fetch_add(part.len() as u64, Ordering::Relaxed);
+        Ok(part.into())
     }
 
     /// A file's verified content.
@@ -87,7 +104,13 @@ impl<'a> Download<'a> {
             if !self.tries_s3.load(Ordering::Relaxed) {
                 break;
             }
-            match self.file_in_s3(digest).await {
+            let progress = Progress::default();
+            let Some(loaded) =
+                unless_crawling(tried - 1, &progress, self.file_in_s3(digest, &progress)).await
+            else {
+                continue;
+            };
+            match loaded {
                 Ok(Some(content)) => return Ok(content),
                 Err(_) if tried < TRIES => continue,
                 Err(why) => warn!(
@@ -112,7 +135,7 @@ impl<'a> Download<'a> {
     }
 
     /// `None` if the file store is not in S3.
-    async fn file_in_s3(&self, digest: &str) -> Result<Option<Bytes>, Status> {
+    async fn file_in_s3(&self, digest: &str, progress: &Progress) -> Result<Option<Bytes>, Status> {
         let signed = self.remote.version_file_url(self.version, digest).await?;
         if signed.url.is_empty() {
             return Ok(None);
@@ -120,6 +143,7 @@ impl<'a> Download<'a> {
         let mut pieces = std::pin::pin!(self.s3.get(&signed.url, signed.headers).await?);
         let mut content = Vec::new();
         while let Some(piece) = pieces.try_next().await? {
+            progress.moved(piece.len());
             content.extend_from_slice(&piece);
             if content.len() > MAX_FILE_BYTES {
                 return Err(Status::out_of_range("the file is too long"));

@@ -13,6 +13,8 @@ use rebound_proto::v1::Decision;
 /// command extends it back to the most recent launch.
 const AROUND_US: u64 = 15 * 60 * 1_000_000;
 
+const FLICKER: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
+
 /// Parses an RFC 3339 time into µs since 1970.
 ///
 /// # Errors
@@ -40,8 +42,8 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
             ("DETAILS", Align::Left),
         ];
         let mut table = Table::new(&columns);
-        for one in views {
-            table.row([&one.at, &one.what, &one.by, &one.words]);
+        for one in without_flicker(views) {
+            table.row([&one.at, one.title(), &one.by, &one.words]);
         }
         out.table(&mut table)
     })?;
@@ -54,6 +56,23 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
             .note(&format!("There may be older events: add --until {}", last.at));
     }
     Ok(Exit::Ok)
+}
+
+/// The events, newest first, without the end of a shortage that begins again within [`FLICKER`], and without that new
+/// beginning. People take those for one shortage.
+fn without_flicker(events: &[EventView]) -> impl Iterator<Item = &EventView> {
+    let time = |at: usize| events[at].at.parse::<jiff::Timestamp>().unwrap_or_default();
+    let shortages = Vec::from_iter((0..events.len()).filter(|at| events[*at].what.ends_with("short")));
+    let flickers = shortages.windows(2).filter(|pair| {
+        (&*events[pair[0]].what, &*events[pair[1]].what) == ("short", "not-short")
+            && time(pair[0]).duration_since(time(pair[1])) < FLICKER
+    });
+    let hidden = Vec::from_iter(flickers.flatten().copied());
+    let shown = events
+        .iter()
+        .enumerate()
+        .filter(move |(at, _)| !hidden.contains(at));
+    shown.map(|(_, event)| event)
 }
 
 /// The decisions up to `until` (0: now), the newest first. Reads older pages until `is_enough` says so, or none is left.
@@ -111,7 +130,12 @@ pub async fn at(ctx: &mut Context, stale: Stale, at: &str) -> Result<Exit, Failu
         .collect();
     ctx.out.many(&shown, |out, shown| {
         for one in shown {
-            out.line(&format!("{} {}: {}", to_the_second(&one.at), one.what, one.words))?;
+            out.line(&format!(
+                "{} {}: {}",
+                to_the_second(&one.at),
+                one.title(),
+                one.words
+            ))?;
             if let Some(reason) = &one.reason {
                 for line in reason_lines(reason) {
                     out.line(&line)?;

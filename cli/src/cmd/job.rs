@@ -75,17 +75,12 @@ pub enum JobCommand {
         #[arg(long, requires = "selection")]
         yes: bool,
     },
-    /// Run the failed photos of an ended job again, in a new job
+    /// Run the failed photos of ended jobs again, uploads too. The reports of their visits are revised
     ///
-    /// The new job has the same specification, and the label `retry-of` with the old job's id. Calling this again
-    /// returns the same new job. If photos fail there too, retry the new job. A job without failed photos is refused.
-    Retry {
-        /// The job's id
-        job: u64,
-        /// Run the failed photos only (the default)
-        #[arg(long, hide = true)]
-        failed: bool,
-    },
+    /// Name one job, or choose jobs with --since, --cause, --name and --label. Each gets a new job with the same
+    /// specification, and the label `retry-of` with the old job's id. Calling this again returns the same new job. If
+    /// photos fail there too, retry the new job. A named job without failed photos is refused.
+    Retry(retry::RetryArgs),
     /// Read the photos of ended jobs with another version, and compare the answers and the costs
     ///
     /// Uploaded photos are read too, as long as they are stored. The new job has the label `rerun-of`, and belongs to
@@ -112,10 +107,8 @@ impl JobCommand {
         match self {
             Self::List { .. } | Self::Rerun(_) | Self::Compare { .. } => None,
             Self::Download(args) => Some(args.job),
-            Self::Show { job, .. }
-            | Self::Explain { job, .. }
-            | Self::Watch { job, .. }
-            | Self::Retry { job, .. } => Some(*job),
+            Self::Retry(args) => args.job,
+            Self::Show { job, .. } | Self::Explain { job, .. } | Self::Watch { job, .. } => Some(*job),
             Self::Wait { jobs, .. } | Self::Cancel { jobs, .. } => {
                 jobs.first().copied().filter(|_| jobs.len() == 1)
             }
@@ -161,7 +154,7 @@ async fn dispatch(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failur
                 cancel(ctx, &jobs).await
             }
         }
-        JobCommand::Retry { job, failed: _ } => retry::run(ctx, job).await,
+        JobCommand::Retry(args) => retry::run(ctx, &args).await,
         JobCommand::Rerun(args) => rerun::run(ctx, args).await,
         JobCommand::Compare { old, new } => compare::run(ctx, old, new).await,
         JobCommand::Download(args) => download::run(ctx, &args).await,

@@ -1,6 +1,7 @@
 //! `rebound operator`: commands for the cluster itself: its servers, settings, environments and backups.
 
 mod backup;
+mod bundle;
 mod environment;
 mod roll;
 mod settings;
@@ -30,6 +31,12 @@ pub enum OperatorCommand {
         /// Ask only this server, once; fails unless it leads
         #[arg(long, value_name = "ADDRESS")]
         at: Option<String>,
+    },
+    /// Write one file for asking for help: state, settings, recent decisions and all servers' last log lines
+    Bundle {
+        /// The file to write; it must not exist
+        #[arg(default_value = "rebound-bundle.tar.gz")]
+        file: std::path::PathBuf,
     },
     /// Set the cluster's clock forward to the leader's wall clock at once
     AcceptClock,
@@ -72,6 +79,7 @@ pub async fn run(ctx: &mut Context, command: OperatorCommand) -> Result<Exit, Fa
     match command {
         OperatorCommand::Status => status(ctx).await,
         OperatorCommand::Ping { at } => ping(ctx, at).await,
+        OperatorCommand::Bundle { file } => bundle::run(ctx, &file).await,
         OperatorCommand::AcceptClock => accept_clock(ctx).await,
         OperatorCommand::Settings(command) => settings::run(ctx, command).await,
         OperatorCommand::Environment(command) => environment::run(ctx, command).await,

@@ -138,13 +138,16 @@ fn reasons_against(one: &PoolStandingView) -> String {
     }
     if let Some(until) = &one.closed_until {
         all.push(format!(
-            "had no machine {} in a row, will be tried again at {}",
+            "gave no machine or took its machines back, {} in a row; will be tried again at {}",
             counted(u64::from(one.refusals), "time"),
             to_the_second(until)
         ));
     }
     if let Some(since) = &one.too_dear_since {
-        all.push(format!("too dear since {}", to_the_second(since)));
+        all.push(format!(
+            "above the price threshold since {}",
+            to_the_second(since)
+        ));
     }
     all.join("; ")
 }

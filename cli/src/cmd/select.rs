@@ -1,4 +1,4 @@
-//! Chooses jobs by name, label and state, for `rebound job list` and `rebound job cancel`.
+//! Chooses jobs by name, label and state, for `rebound job list`, `cancel` and `retry`.
 
 use std::io::{self, IsTerminal};
 

@@ -15,7 +15,7 @@ const HIDDEN: u64 = 1;
 /// The subcommands of `rebound task`. A task is one photo of a job.
 #[derive(Debug, Subcommand)]
 pub enum TaskCommand {
-    /// Show a task: its state, its result, and the attempts that produced no result
+    /// Show a task: its state, its result, and its timeline with each attempt's cause
     Show {
         /// The job's id
         job: u64,
@@ -64,7 +64,11 @@ async fn show(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
     let view = TaskView::from(ctx.client().task(job, task).await?);
     ctx.out.one(&view, |out, view| {
         out.table(&mut facts(view))?;
-        if !view.attempts_made.is_empty() {
+        if !view.timeline.is_empty() {
+            out.line("")?;
+            out.table(&mut timeline(view))?;
+        } else if !view.attempts_made.is_empty() {
+            // The server is of an earlier build.
             out.line("\nAttempts without a recorded result:")?;
             out.table(&mut attempts(view))?;
         }
@@ -108,6 +112,27 @@ fn facts(view: &TaskView) -> Table {
         table.row(["by", &by]);
         table.row(["took", &result.ms.map_or("-".into(), |ms| format!("{ms} ms"))]);
         table.row(["recorded", result.recorded_at.as_deref().unwrap_or("-")]);
+    }
+    table
+}
+
+fn timeline(view: &TaskView) -> Table {
+    let columns = [
+        ("AT", Align::Left),
+        ("STEP", Align::Left),
+        ("WORKER", Align::Right),
+        ("CAUSE", Align::Left),
+        ("DETAIL", Align::Left),
+    ];
+    let mut table = Table::new(&columns);
+    for step in &view.timeline {
+        table.row([
+            step.at.as_deref().unwrap_or("-"),
+            &step.step,
+            &step.worker.map_or("-".to_owned(), |worker| worker.to_string()),
+            step.cause.unwrap_or("-"),
+            &step.detail,
+        ]);
     }
     table
 }

@@ -156,6 +156,10 @@ impl Operator for Service {
         Err(tonic::Status::unimplemented("not of this test"))
     }
 
+    async fn diagnose(&self, _: Request<DiagnoseRequest>) -> Answer<DiagnoseReply> {
+        Err(tonic::Status::unimplemented("not of this test"))
+    }
+
     async fn forget_place(&self, _: Request<ForgetPlaceRequest>) -> Answer<ForgetPlaceReply> {
         Err(tonic::Status::unimplemented("not of this test"))
     }

@@ -491,6 +491,15 @@ impl Client {
         .await
     }
 
+    /// The settings and the last log lines of the server at `address`. One try.
+    pub async fn diagnosis_of(&self, address: &str) -> Result<rebound_proto::v1::DiagnoseReply, ClientError> {
+        let request = rebound_proto::v1::DiagnoseRequest {};
+        self.at(address, self.timeout, request, |c, r| async {
+            operator(c).diagnose(r).await
+        })
+        .await
+    }
+
     /// Like [`Self::ping`], but asks only the server at `address`. Makes one try with the timeout `limit`, and does not
     /// follow a redirect to the leader.
     pub async fn ping_at(&self, address: &str, limit: Duration) -> Result<PingReply, ClientError> {

@@ -241,7 +241,12 @@ async fn connect(address: &str, limit: Duration, security: &Security) -> Result<
         .connect_timeout(limit.max(CONNECT_TIMEOUT))
         .tcp_nodelay(true);
     let progress = Progress::default();
-    let connecting = rebound_tls::connect_with_progress(&endpoint, security, None, progress.clone());
+    let connecting = async {
+        let channel = rebound_tls::connect_with_progress(&endpoint, security, None, progress.clone()).await?;
+        // The kernel accepts connections for a frozen server too. A living one sends HTTP/2's settings at once.
+        progress.begun().await;
+        Ok::<_, tonic::transport::Error>(channel)
+    };
     match tokio::time::timeout(limit, connecting).await {
         Ok(Ok(channel)) => Ok(Connection { channel, progress }),
         Ok(Err(error)) => Err(root_cause(&error)),

@@ -145,7 +145,8 @@ fn run(script: &Path, part: &str) -> Result<(), Failure> {
     } else {
         Err(Failure::failed(
             "the recogniser could not be fetched: that needs the network and the system package python3-venv. The package \
-             of Rebound has it in /opt/rebound/recognisers, and a clone in agent/recognisers after `make models`",
+             of Rebound has it in /opt/rebound/recognisers, and a clone in agent/recognisers after `make models`. Name \
+             such a folder with --recognisers",
         ))
     }
 }

@@ -9,6 +9,7 @@ mod tests;
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
@@ -29,6 +30,9 @@ struct State {
     last: Option<Instant>,
     /// The bytes that have moved since `last`.
     bytes: usize,
+    total: u64,
+    /// Who waits for the first step.
+    waker: Option<Waker>,
 }
 
 /// A transfer has not moved for this long.
@@ -41,9 +45,26 @@ impl Progress {
     pub fn moved(&self, bytes: usize) {
         let mut state = self.state();
         state.bytes += bytes;
+        state.total += bytes as u64;
         if state.bytes >= STEP_BYTES {
             (state.last, state.bytes) = (Some(Instant::now()), 0);
+            state.waker.take().into_iter().for_each(Waker::wake);
         }
+    }
+
+    /// How many bytes have moved so far.
+    pub fn total(&self) -> u64 {
+        self.state().total
+    }
+
+    /// Waits for the first progress. Only one caller may wait at a time.
+    pub async fn begun(&self) {
+        std::future::poll_fn(|context| {
+            let mut state = self.state();
+            state.waker = state.last.is_none().then(|| context.waker().clone());
+            state.last.map_or(Poll::Pending, |_| Poll::Ready(()))
+        })
+        .await;
     }
 
     /// Waits for `work`, until it has made no progress for the time `limit`.

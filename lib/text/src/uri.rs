@@ -35,6 +35,23 @@ pub fn photo_uri(uri: &str) -> String {
         .to_owned()
 }
 
+/// Removes user, password and query from each URL in a line. A log may quote other programs.
+pub fn hide_signatures(line: &str) -> String {
+    let (mut shown, mut rest) = (String::new(), line);
+    while let Some(colon) = rest.find("://") {
+        let start = rest[..colon]
+            .trim_end_matches(|c: char| c.is_ascii_alphanumeric())
+            .len();
+        let end = rest[colon..]
+            .find([' ', '"'])
+            .map_or(rest.len(), |length| colon + length);
+        shown += &rest[..start];
+        shown += &photo_uri(&rest[start..end]);
+        rest = &rest[end..];
+    }
+    shown + rest
+}
+
 /// Splits a URL before its user or host. `None` for a path, and for `file:` and `s3:`.
 fn split_at_authority(uri: &str) -> Option<(&str, &str)> {
     let (scheme, rest) = uri.split_once(':')?;
@@ -86,5 +103,12 @@ mod tests {
         ] {
             assert_eq!(hide_signature(uri), shown);
         }
+    }
+
+    #[test]
+    fn urls_lose_what_grants_access() {
+        let line = r#"why="https://ann:pw@a.example/1.jpg?sig=x" really? ä=http://b.example/?token=y"#;
+        let shown = r#"why="https://a.example/1.jpg" really? ä=http://b.example/"#;
+        assert_eq!(super::hide_signatures(line), shown);
     }
 }

@@ -67,6 +67,36 @@ pub struct EventView {
     pub reason: Option<ReasonView>,
 }
 
+impl EventView {
+    /// What has happened, for people. `what` is for programs.
+    pub fn title(&self) -> &str {
+        match self.what.as_str() {
+            "launch" => "Bought machines",
+            "start" => "Started a machine",
+            "settled" => "The cloud answered",
+            "dropped" => "Dropped a purchase",
+            "stop" => "Stopped a machine",
+            "let-go" => "Released a machine",
+            "notice" => "Interruption",
+            "ended" => "A machine ended",
+            "dear" => "Spot is too expensive",
+            "not-dear" => "Back to spot",
+            "closed" => "Closed a pool",
+            "ban" => "Banned a pool",
+            "unban" => "Lifted a ban",
+            "policy" => "New policy",
+            "shadow" => "Shadow policy",
+            "freeze" => "Froze buying",
+            "unfreeze" => "Thawed",
+            "brake" => "Braked",
+            "thaw" => "Released the brake",
+            "short" => "Short of machines",
+            "not-short" => "Shortage ended",
+            other => other,
+        }
+    }
+}
+
 impl From<&Decision> for EventView {
     fn from(one: &Decision) -> Self {
         EventView {

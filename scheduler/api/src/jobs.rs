@@ -215,6 +215,18 @@ pub struct TaskView {
     pub not_before: Option<String>,
     pub result: Option<ResultView>,
     pub attempts_made: Vec<AttemptView>,
+    pub timeline: Vec<StepView>,
+}
+
+/// One thing that has happened to a photo.
+#[derive(Clone, Debug, Serialize)]
+pub struct StepView {
+    pub at: Option<String>,
+    pub step: String,
+    pub worker: Option<u64>,
+    pub cause: Option<&'static str>,
+    /// The error message, or what a fetch waits for.
+    pub detail: String,
 }
 
 /// An attempt that did not end its task: it failed, was lost or was taken back.
@@ -257,7 +269,15 @@ impl From<v1::TaskReply> for TaskView {
             message: attempt.message,
             ended_at: time_opt(attempt.ended_us),
         };
+        let step = |step: v1::TaskStep| StepView {
+            at: time_opt(step.at_us),
+            worker: (step.worker != 0).then_some(step.worker),
+            cause: cause(step.cause()),
+            step: step.step,
+            detail: step.detail,
+        };
         Self {
+            timeline: task.timeline.into_iter().map(step).collect(),
             job: task.job,
             task: task.task,
             uri: task.uri,
@@ -342,6 +362,11 @@ pub fn cause(cause: v1::Cause) -> Option<&'static str> {
         v1::Cause::Quarantined => "quarantined",
         v1::Cause::TakenBack => "taken_back",
         v1::Cause::Dropped => "dropped",
+        v1::Cause::Store => "store",
+        v1::Cause::Source => "source",
+        v1::Cause::Denied => "denied",
+        v1::Cause::Setup => "setup",
+        v1::Cause::Memory => "memory",
     })
 }
 

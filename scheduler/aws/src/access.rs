@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use aws_config::identity::IdentityCache;
 use aws_config::retry::RetryConfig;
 use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
@@ -11,6 +12,8 @@ use aws_credential_types::Credentials;
 use aws_smithy_http_client::proxy::ProxyConfig;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use aws_smithy_http_client::{Builder, Connector, tls};
+
+use crate::credentials::Renewed;
 
 /// Time limit of one request to AWS, and the longest silence while an object is sent or received.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -88,7 +91,9 @@ impl Access {
         // Uploads have a watch of their own, which also covers the wait for the answer.
         let stalls = StalledStreamProtectionConfig::enabled().upload_enabled(false);
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
-            .http_client(http)
+            .http_client(http.clone())
+            .credentials_provider(Renewed::new(http, Region::new(region.to_owned())))
+            .identity_cache(IdentityCache::no_cache())
             .retry_config(RetryConfig::disabled())
             .timeout_config(timeouts)
             .stalled_stream_protection(stalls.grace_period(REQUEST_TIMEOUT).build())

@@ -29,10 +29,14 @@ impl<E: ProvideErrorMetadata + Error + 'static> From<SdkError<E>> for AwsError {
                 .find_map(|cause| cause.downcast_ref::<CredentialsError>())
                 .is_none_or(|cause| matches!(cause, CredentialsError::ProviderTimedOut(_))),
         };
+        let why = match (error.code(), error.message()) {
+            (Some(code), Some(message)) => format!("{code}: {message}"),
+            _ => chain(&error),
+        };
         if may_pass {
-            AwsError::Unreachable(chain(&error))
+            AwsError::Unreachable(why)
         } else {
-            AwsError::Refused(chain(&error))
+            AwsError::Refused(why)
         }
     }
 }

@@ -9,6 +9,7 @@ use aws_credential_types::provider::error::CredentialsError;
 
 mod access;
 pub mod allowlist;
+mod credentials;
 mod error;
 pub mod s3;
 pub mod sns;

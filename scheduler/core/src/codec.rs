@@ -110,6 +110,11 @@ pub fn cause_in(wire: i32) -> Option<Cause> {
         Ok(v1::Cause::Quarantined) => Some(Cause::Quarantined),
         Ok(v1::Cause::TakenBack) => Some(Cause::TakenBack),
         Ok(v1::Cause::Dropped) => Some(Cause::Dropped),
+        Ok(v1::Cause::Store) => Some(Cause::Store),
+        Ok(v1::Cause::Source) => Some(Cause::Source),
+        Ok(v1::Cause::Denied) => Some(Cause::Denied),
+        Ok(v1::Cause::Setup) => Some(Cause::Setup),
+        Ok(v1::Cause::Memory) => Some(Cause::Memory),
     }
 }
 
@@ -128,6 +133,11 @@ pub fn cause_out(own: Option<Cause>) -> v1::Cause {
         Some(Cause::Quarantined) => v1::Cause::Quarantined,
         Some(Cause::TakenBack) => v1::Cause::TakenBack,
         Some(Cause::Dropped) => v1::Cause::Dropped,
+        Some(Cause::Store) => v1::Cause::Store,
+        Some(Cause::Source) => v1::Cause::Source,
+        Some(Cause::Denied) => v1::Cause::Denied,
+        Some(Cause::Setup) => v1::Cause::Setup,
+        Some(Cause::Memory) => v1::Cause::Memory,
     }
 }
 

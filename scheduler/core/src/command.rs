@@ -1,6 +1,7 @@
 //! The entries of the log. [`Command`] lists everything that can change the replicated state.
 
 use bytes::Bytes;
+use rebound_proto::agent::Steps;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
@@ -266,6 +267,8 @@ pub enum Command {
         user: Subject,
         change: Box<crate::state::access::PersonChange>,
     },
+    /// Records how much memory a recogniser turns out to need.
+    SetMemory(crate::state::SetMemory),
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -404,6 +407,7 @@ impl Command {
             Command::Delegated { command } => command.since().max(version::WEB),
             Command::Person { .. } => version::PEOPLE,
             Command::Health(_) => version::HEALTH,
+            Command::SetMemory(_) => version::BLAME,
             Command::Recogniser(_) => version::PUSH,
             Command::Roll(command) if command.revokes() => version::HEALTH,
             Command::Roll(_) => version::ROLLS,
@@ -513,12 +517,19 @@ pub struct TaskResults {
     /// What it printed during each attempt. Empty if it printed nothing during any.
     #[serde(with = "Added::<16, 5>")]
     pub logs: Vec<Bytes>,
+    /// True if the leader does not blame the photos for the failure. They wait again, and use up no attempt.
+    #[serde(with = "Added::<18, 1>")]
+    pub is_excused: bool,
+    /// The steps of each attempt, counted back from its end. Empty if the worker has timed none.
+    #[serde(with = "Added::<18, 2>")]
+    pub steps: Vec<Steps>,
 }
 
 impl TaskResults {
-    /// Size of its rows and logs, in bytes.
+    /// Size of its rows, logs and steps, in bytes.
     pub fn bytes(&self) -> usize {
-        self.rows.bytes() + self.logs.iter().map(|log| log.len() + 2).sum::<usize>()
+        let logs: usize = self.logs.iter().map(|log| log.len() + 2).sum();
+        self.rows.bytes() + logs + size_of_val(&self.steps[..])
     }
 
     /// The index after the last reported task. On overflow it saturates at `u64::MAX`, which is no task's index.

@@ -56,6 +56,17 @@ pub enum Cause {
     /// The photo missed its deadline while it waited for a first attempt or a retry, and its job drops late photos.
     /// Never tried again.
     Dropped,
+    /// The file store did not give the photo, its gallery or its version, or did not take its answer. This cause and
+    /// those below exist from version [`BLAME`](crate::version::BLAME) on.
+    Store,
+    /// The photo's bucket or web server gives no photos.
+    Source,
+    /// S3 refused the photo. It may be missing, or the bucket may refuse all.
+    Denied,
+    /// The worker could not get ready: its disk failed, or the recogniser does not fit there or does not load.
+    Setup,
+    /// A new process of the recogniser ran out of memory.
+    Memory,
 }
 
 impl Fact {
@@ -69,6 +80,15 @@ impl Cause {
     /// True if the photo left its worker before the attempt had ended. Such attempts do not count as failures.
     pub fn is_loss(self) -> bool {
         matches!(self, Cause::Released | Cause::WorkerLost | Cause::TakenBack)
+    }
+
+    /// True if the cause lies outside the photo, as far as the worker can tell. The leader then excuses the attempt,
+    /// unless it has reason to blame the photo after all.
+    pub fn is_excusable(self) -> bool {
+        matches!(
+            self,
+            Cause::Store | Cause::Source | Cause::Denied | Cause::Setup | Cause::Memory
+        )
     }
 
     /// True if a photo is never tried again after this cause.
@@ -235,6 +255,8 @@ pub enum Fact {
         recogniser: String,
         change: &'static str,
     },
+    /// Processes of a recogniser get at least so many MiB in this environment; 0: what their jobs ask for.
+    Memory { recogniser: String, mib: u32 },
     /// The recorded build of a server is new or has changed.
     MemberBuild { server: ReplicaId, build: Build },
     /// A launch was committed: the cloud will be asked for machines.

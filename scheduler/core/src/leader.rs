@@ -9,7 +9,6 @@ pub(crate) mod admission;
 pub(crate) mod arrivals;
 pub(crate) mod calls;
 pub(crate) mod dry_run;
-pub(crate) mod failing_workers;
 pub(crate) mod health;
 pub(crate) mod influx;
 pub(crate) mod observe;
@@ -50,12 +49,13 @@ use admission::Admission;
 use arrivals::Arrivals;
 use calls::CloudCalls;
 use dry_run::DryRunLog;
-use failing_workers::FailingWorkers;
 use health::{Health, Round};
 use influx::Influx;
 use recent_load::RecentLoad;
 
-pub use failing_workers::FailedPhotos;
+pub use health::crawls::{Awaited, Underway};
+pub use health::failing_workers::FailedPhotos;
+pub use health::servers::{Outlet, SelfTest};
 pub use observe::fleet::fleet;
 pub use observe::tails::Cursors;
 pub use observe::{ObserveFor, WorkerInfo, observe};
@@ -177,10 +177,6 @@ pub struct Leader {
     pub paces: BTreeMap<WorkerId, Pace>,
     /// How far each worker is in its runs, as the worker reported on its current stream.
     pub cursors: BTreeMap<WorkerId, Cursors>,
-    /// Workers on which photos of some spec keep failing. Such a worker gets no photos of that spec for a while.
-    pub failing_workers: FailingWorkers,
-    /// Photos that failed, and on which workers. Such a photo goes to another worker if one can run it.
-    pub failed: FailedPhotos,
     /// Admission control: decides which new jobs are accepted, and estimates when jobs will be done.
     pub(crate) admission: Admission,
     /// When the leader last began to look for tasks that another worker would finish sooner, in µs since this server
@@ -190,7 +186,7 @@ pub struct Leader {
     pub look_back: bool,
     /// Workers whose `WorkerLost` is proposed and not applied yet.
     pub losing: BTreeSet<WorkerId>,
-    /// Which machines and parts of the cloud do not work.
+    /// What does not work.
     pub(crate) health: Health,
     /// How attempts have ended lately, for monitoring.
     pub(crate) outcomes: troubles::RecentOutcomes,
@@ -278,8 +274,6 @@ impl Leader {
             heard: BTreeMap::new(),
             paces: BTreeMap::new(),
             cursors: BTreeMap::new(),
-            failing_workers: FailingWorkers::default(),
-            failed: FailedPhotos::default(),
             admission: Admission::new(clock_rate),
             looked_back: 0,
             look_back: false,
@@ -342,7 +336,7 @@ impl Leader {
     /// What the placement policy may know of a worker; `None` if the worker may not get work.
     pub fn worker_info(&self, worker: WorkerId, elapsed: u64) -> Option<WorkerInfo<'_>> {
         let (pace, cursors) = (self.paces.get(&worker), self.cursors.get(&worker));
-        let failures = self.failing_workers.of(worker);
+        let failures = self.health.workers.of(worker);
         let at_risk = self.heard.get(&worker).is_some_and(|heard| heard.at_risk);
         self.may_assign_to(worker, elapsed).then_some(WorkerInfo {
             pace,
@@ -380,6 +374,7 @@ impl Leader {
             |worker| self.paces.get(&worker),
         )?;
         fleet.control.doubts.clone_from(&self.health.doubts);
+        self.health.withhold(state, &mut fleet);
         fleet.quotas = self.calls.quotas.view(now, state, &self.market.quotas);
         Some(fleet)
     }
@@ -391,7 +386,7 @@ impl Leader {
         let control = state.control.stored()?;
         if control.policy.mode != Mode::Act {
             // No other machine will come, so no photo may wait for one.
-            self.plan_wanted |= !std::mem::take(&mut self.failed.trust).is_empty();
+            self.plan_wanted |= !std::mem::take(&mut self.health.failed.trust).is_empty();
             self.health.readers = Default::default();
         }
         let every = SCALING_ROUND_EVERY.max(SCALING_ROUND_EACH * state.machines.live_count() as u64);
@@ -411,14 +406,15 @@ impl Leader {
             let (mut health, policy) = (std::mem::take(&mut self.health), &control.policy);
             health.judge(Round { state, policy, now }, self, clock_rate);
             self.health = health;
-            self.plan_wanted |= self.failed.trust != self.health.readers.trust;
-            self.failed.trust.clone_from(&self.health.readers.trust);
+            self.plan_wanted |= self.health.failed.trust != self.health.readers.trust;
+            self.health.failed.trust.clone_from(&self.health.readers.trust);
         }
         let mut fleet = self.fleet(state, now, clock_rate, done)?;
         let steady = self
             .recent_arrivals
             .steady(now)
             .into_iter()
+            .filter(|(recogniser, _)| !self.health.is_stopped(state, recogniser))
             .map(|(recogniser, photos)| Forecast {
                 recogniser,
                 quarter: Forecast::NOW,

@@ -13,8 +13,8 @@ use protobuf::Message as _;
 use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
 use raft::{Config as RaftConfig, RawNode};
 
-use crate::leader::Leader;
 use crate::leader::refusals::Shed;
+use crate::leader::{Leader, SelfTest};
 use crate::limits::*;
 use crate::plan::PlacementLimits;
 use crate::plan::market::MarketView;
@@ -234,6 +234,8 @@ pub struct Replica {
     refused_peers: BTreeMap<ReplicaId, (u64, u64)>,
     /// The build that each other server reported.
     builds: BTreeMap<ReplicaId, Build>,
+    /// What each server has last found of its ways out. A new leader starts from this.
+    self_tests: BTreeMap<ReplicaId, SelfTest>,
     /// Set once an entry needs a version that this build does not know: the process must end.
     halted: Option<OtherVersion>,
     transfer: Option<Transfer>,
@@ -328,6 +330,7 @@ impl Replica {
             met: BTreeMap::new(),
             refused_peers: BTreeMap::new(),
             builds: BTreeMap::new(),
+            self_tests: BTreeMap::new(),
             halted: None,
             transfer: None,
             freshness: AgeBound::default(),
@@ -435,6 +438,7 @@ impl Replica {
             Input::LookedUp(id, found) => self.looked_up(id, found, out),
             Input::Missed(missed, found) => self.send_missed(missed, &found, out),
             Input::Resign => self.resign(),
+            Input::Tested { server, test } => self.on_self_test(server, test),
             Input::Market(market) => self.on_market(market),
             Input::Billed(hours) => self.billed(hours),
             Input::CloudDone { call, outcome } => self.cloud_done(call, outcome),

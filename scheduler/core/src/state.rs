@@ -72,6 +72,7 @@ pub use fleet::ready::StartupTime;
 pub use fleet::spend::hour_of;
 pub use work::documents::{self, Document};
 pub use work::jobs::{Job, Phase};
+pub use work::memory::{LearntMemory, SetMemory};
 pub use work::past;
 pub use work::recognisers;
 pub use work::runs::{Run, RunKey};
@@ -410,6 +411,7 @@ impl State {
             Command::MachinesObserved(sightings) => self.machines_observed(context, sightings),
             Command::Prices(prices) => self.prices(context, prices),
             Command::Health(doubts) => self.record_health(context, doubts),
+            Command::SetMemory(change) => self.set_memory(context, change),
             Command::NeverJoined(machines) => self.never_joined(context, machines),
             Command::SetPolicy { policy, check } => self.set_policy(context, policy, *check),
             Command::Freeze { why } => self.freeze(context, why.as_ref()),

@@ -311,3 +311,8 @@ pub fn duration(us: u64) -> String {
         _ => format!("{}h {}m", ms / 3_600_000, ms % 3_600_000 / 60_000),
     }
 }
+
+/// A number with its noun: `1 photo`, `2 photos`.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

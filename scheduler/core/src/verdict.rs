@@ -235,7 +235,7 @@ impl Figure {
 pub struct Verdict {
     /// The state of the worst figure.
     pub state: State,
-    /// What is wrong, the worst first, and then the causes. Risks and avoided parts are named also under OK.
+    /// What is wrong, the worst first, and then the causes. Risks, notes and avoided parts are named also under OK.
     pub reasons: Vec<String>,
     summary: String,
     data: Vec<String>,
@@ -291,6 +291,7 @@ pub fn judge(vitals: &VitalsReply, warning: &[Threshold], critical: &[Threshold]
         .chain(vitals.losses.first())
         .chain(vitals.alarms.iter().take(ALARMS_NAMED).map(|one| &one.text));
     reasons.extend(causes.cloned());
+    reasons.extend(vitals.notes.iter().cloned());
     let widest = vitals.avoided.iter().take(AVOIDED_NAMED);
     reasons.extend(widest.map(|avoided| format!("{} is avoided: {}", avoided.part, avoided.why)));
     let summary = format!(

@@ -101,10 +101,13 @@ pub const PEOPLE: u16 = 16;
 pub const UNLISTED_COST: u16 = 16;
 /// From this version on, each pushed version has speeds of its own, and workers say how much room their disks have.
 pub const VERSION_SPEEDS: u16 = 17;
+/// From this version on, failures that a photo cannot have caused use up no attempt. The state also has the steps of
+/// each attempt, the memory that recognisers turn out to need, and the retries of uploads.
+pub const BLAME: u16 = 18;
 
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 18;
+pub const NEXT: u16 = 19;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -249,6 +249,8 @@ fn reports(runs: &[DesiredRun], photos: u64) -> [Vec<TaskResults>; 2] {
                 cause: None,
                 rows: builder.finish(),
                 logs: Vec::new(),
+                is_excused: false,
+                steps: Vec::new(),
                 version: None,
             }));
         }

@@ -172,6 +172,8 @@ fn results_that_come_late_are_late_before_anybody_says_so() {
             cause: None,
             rows: builder.finish(),
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         }];
         Command::RecordResults {
@@ -212,6 +214,8 @@ fn a_retry_is_not_given_before_it_is_due_by_the_entries_clock() {
             cause: Some(Cause::Recogniser),
             rows: why.finish(),
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         }],
     };

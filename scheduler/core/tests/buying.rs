@@ -349,6 +349,8 @@ impl Run {
                     cause: None,
                     rows: Rows::one(row),
                     logs: Vec::new(),
+                    is_excused: false,
+                    steps: Vec::new(),
                     version: None,
                 };
                 Command::RecordResults {

@@ -118,6 +118,8 @@ impl Story {
             rows: rows.finish(),
             version: None,
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
         }];
         self.run.apply(Command::RecordResults { worker, results });
     }

@@ -41,6 +41,9 @@ scripts! {
         by_cause_with_backoff
         attempts_exhausted
         final_causes
+        source_is_down
+        refused_by_s3
+        too_little_memory
         lost_machines_blame_nobody
         suspects
         lost_with_a_suspect_beside;

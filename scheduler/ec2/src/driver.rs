@@ -57,6 +57,8 @@ pub enum RequestBody {
     Call(CloudCall),
     /// Return spot prices that changed after `since`, and the prices in force at `since`.
     Prices { since: Time },
+    /// Say whether a region would take a launch. Buys nothing.
+    DryRun { region: String },
     /// Return the account's quotas of vCPUs.
     Quotas,
     /// Return what a machine has written to its console.
@@ -134,6 +136,8 @@ pub enum ReplyBody {
     Done(CloudOutcome),
     /// The spot prices, or an error message that says why there are none.
     Prices(Result<Vec<ReportedPrice>, String>),
+    /// Why no launch would be taken, if that is so.
+    DryRun(Result<(), String>),
     /// The quotas that could be read, and why the others could not.
     Quotas(Vec<Result<VcpuQuota, String>>),
     /// The text of a console, or why there is none.

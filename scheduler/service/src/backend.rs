@@ -98,6 +98,8 @@ pub trait Host: Send + Sync {
     fn backups(&self) -> Option<BackupHealth>;
     /// The alarms of all servers, with those for the limits of the `state`. The worst come first.
     fn alarms(&self, state: &[LimitUse]) -> Vec<v1::Alarm>;
+    /// This server's settings and last log lines, without secrets.
+    fn diagnosis(&self) -> v1::DiagnoseReply;
     /// True if a server has connected with its certificate.
     fn has_joined(&self, id: ReplicaId) -> bool;
     /// The files of this server's flight recordings, the oldest first. Blocks.

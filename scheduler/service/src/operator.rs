@@ -33,6 +33,7 @@ calls! {
     /// The calls about the cluster itself.
     Operator(Service);
     "Operator/Status", WATCH => status(v1::StatusRequest) -> v1::StatusReply;
+    "Operator/Diagnose", ADMIN => diagnose(v1::DiagnoseRequest) -> v1::DiagnoseReply;
     "Operator/Backup", ADMIN => backup(v1::BackupRequest) -> BackupFrames;
     "Operator/ForgetPlace", ADMIN => forget_place(v1::ForgetPlaceRequest) -> v1::ForgetPlaceReply;
     "Operator/Ping", READ => ping(v1::PingRequest) -> v1::PingReply;
@@ -106,6 +107,14 @@ async fn status(
         differs_from: host.differs_from().into_iter().map(|id| id.0).collect(),
         environments_without_places,
     })
+}
+
+async fn diagnose(
+    service: &Service,
+    _: &CallContext,
+    _: v1::DiagnoseRequest,
+) -> Result<v1::DiagnoseReply, ApiError> {
+    Ok(service.host.diagnosis())
 }
 
 /// The tenants that are not confined to places, if this server leads and the cluster has several tenants.

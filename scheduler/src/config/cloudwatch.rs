@@ -21,6 +21,10 @@ pub struct CloudWatchConfig {
     /// minute.
     #[serde(default = "yes")]
     pub load: bool,
+    /// The ARN of an SNS topic. The leader publishes there what is wrong: after one minute if it is critical, and else
+    /// after ten.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alarm_topic: Option<String>,
     /// Address of a local stand-in for CloudWatch, for tests; must be on loopback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<SocketAddr>,
@@ -46,6 +50,13 @@ impl CloudWatchConfig {
         // Amazon reserves names that begin with `AWS/`.
         if !is_name || own.starts_with("AWS/") {
             return fault("namespace", "write a name of your own, such as \"Rebound\"");
+        }
+        if self
+            .alarm_topic
+            .as_deref()
+            .is_some_and(|topic| rebound_aws::sns::region_of(topic).is_none())
+        {
+            return fault("alarm_topic", "write the ARN of a standard SNS topic");
         }
         if self.address.is_some_and(|address| !address.ip().is_loopback()) {
             return fault("address", "must be on this machine, such as \"127.0.0.1:5000\"");

@@ -30,6 +30,15 @@ pub trait Cloud: Send + Sync + 'static {
     /// An error message that says why prices are unavailable.
     async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String>;
 
+    /// Fails if the cloud would take no launch of this server in a region. Starts nothing.
+    ///
+    /// # Errors
+    ///
+    /// The cloud's words, or why it gave none.
+    async fn dry_run(&self, _region: &str) -> Result<(), String> {
+        Ok(())
+    }
+
     /// The account's quotas that could be read, and why the others could not. Empty if the cloud has no account.
     async fn quotas(&self) -> Vec<Result<VcpuQuota, String>> {
         Vec::new()

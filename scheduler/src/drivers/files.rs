@@ -15,6 +15,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
+use rebound_service::backend::incidents::{self, Failure};
 use rebound_service::backend::{ApiError, DIGESTS_MAX, Digest, FileError, FileStore, Name, Parts, Spool};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::Instant;
@@ -36,6 +37,7 @@ pub mod uploads;
 mod verified;
 
 pub use backup::{OfflineFiles, in_use};
+pub use bucket::Bucket;
 pub use configured::ConfiguredHolders;
 pub use folder::Folder;
 pub(crate) use folder::{absent, free_bytes};
@@ -315,7 +317,9 @@ impl FileStore for Files {
                 return Ok(true);
             }
         }
-        failure.map_or(Ok(false), Err)
+        failure
+            .inspect(|why| failed("check", name, why))
+            .map_or(Ok(false), Err)
     }
 
     async fn discard(&self, names: Vec<Name>) {
@@ -439,5 +443,8 @@ fn failed(call: &'static str, name: &Name, why: &FileError) {
         FileError::Unavailable(_) => "unavailable",
         FileError::Invalid(_) | FileError::Missing(_) | FileError::Damaged(_) => return,
     });
+    if matches!(why, FileError::Unavailable(_)) {
+        incidents::quote(Failure::FileStore, &why.to_string());
+    }
     tracing::warn!(call, environment = name.environment, digest = %name.digest, %why, "a call of the file store failed");
 }

@@ -204,7 +204,7 @@ fn of_leader(replica: &Replica, status: &Status) -> Vec<Fault> {
             "shortage",
             LOGGED_ALREADY,
             message,
-            explain_shortage(shortage.why, &control.doubts),
+            explain_shortage(shortage.why, control),
         ));
     }
     faults

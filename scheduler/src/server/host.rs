@@ -118,6 +118,17 @@ impl Host for ThisServer {
         self.monitor.alarms(state)
     }
 
+    fn diagnosis(&self) -> v1::DiagnoseReply {
+        let settings = self.config.to_toml();
+        v1::DiagnoseReply {
+            settings: settings
+                .lines()
+                .map(|line| rebound_text::hide_signatures(line) + "\n")
+                .collect(),
+            log: crate::telemetry::log_copy::tail().after(0),
+        }
+    }
+
     fn has_joined(&self, id: ReplicaId) -> bool {
         credentials::has_joined(&self.config.tls.folder(&self.config.data_dir), id.0)
     }

@@ -82,8 +82,8 @@ impl Monitor {
                 one.set_kind(Kind::Quota);
             }
         }
-        for (name, times) in recent.failures() {
-            own.alarms.push(self.failure(name, &times.to_string()));
+        for (name, detail) in recent.failures() {
+            own.alarms.push(self.failure(name, &detail));
         }
         own.alarms.sort_by_key(|one| one.kind);
         own.alarms.truncate(ALARMS_MAX);
@@ -183,7 +183,7 @@ impl Monitor {
         v1::ServerCondition {
             settings,
             alarms,
-            verdict: None,
+            ..Default::default()
         }
     }
 

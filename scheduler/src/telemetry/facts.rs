@@ -149,6 +149,7 @@ fn count(fact: &Fact) {
         | Fact::SecretAdded { .. }
         | Fact::SecretUsed { .. }
         | Fact::Version { .. }
+        | Fact::Memory { .. }
         | Fact::Restored { .. } => {}
     }
 }
@@ -179,6 +180,9 @@ fn log(event: &Event) {
         }
         Fact::Version { recogniser, change } => {
             tracing::info!(index, %recogniser, change, "a pushed version changes")
+        }
+        Fact::Memory { recogniser, mib } => {
+            tracing::warn!(index, %recogniser, mib, "the memory for a recogniser's processes changes")
         }
         Fact::SettingChanged { name, value } => tracing::warn!(index, name, value, "setting changed"),
         Fact::MemberAdded { .. }
@@ -250,5 +254,10 @@ fn cause_name(cause: Cause) -> &'static str {
         Cause::Quarantined => "quarantined",
         Cause::TakenBack => "taken_back",
         Cause::Dropped => "dropped",
+        Cause::Store => "store",
+        Cause::Source => "source",
+        Cause::Denied => "denied",
+        Cause::Setup => "setup",
+        Cause::Memory => "memory",
     }
 }

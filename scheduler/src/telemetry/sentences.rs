@@ -177,6 +177,11 @@ fn describe_cause(cause: Cause) -> &'static str {
         Cause::Quarantined => "too many recognisers crashed or hung with the photo",
         Cause::TakenBack => "another worker finishes the photo sooner",
         Cause::Dropped => "the photo was late",
+        Cause::Store => "the file store failed",
+        Cause::Source => "the photo's source is down",
+        Cause::Denied => "S3 refused the photo",
+        Cause::Setup => "the worker could not get ready",
+        Cause::Memory => "the recogniser ran out of memory",
     }
 }
 

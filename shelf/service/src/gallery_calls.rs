@@ -3,6 +3,7 @@
 use rebound_proto::v1;
 use rebound_service::authz::{READ, Rule};
 use rebound_service::backend::Parts;
+use rebound_service::backend::incidents;
 use rebound_service::files::{proven, unclaimed};
 use rebound_service::{ApiError, CallContext, calls};
 
@@ -76,7 +77,12 @@ async fn photo(
 ) -> Result<Parts, ApiError> {
     let claim = proven(call, request.claim.as_ref())?;
     let name = photo_for_worker(service, claim, &request.uri, request.task).await?;
-    Ok(service.files.get(&name).await?)
+    let parts = service.files.get(&name).await?;
+    // A worker asks S3 first. The way through a server costs money between zones.
+    if service.files.url(&name).await.is_ok_and(|url| url.is_some()) {
+        incidents::failed(incidents::Failure::RelayedPhoto);
+    }
+    Ok(parts)
 }
 
 async fn photo_url(

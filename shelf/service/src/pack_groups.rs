@@ -130,7 +130,7 @@ pub async fn kept_photos(
     let visit = visit.to_owned();
     let photos = documents.read(environment, GetVisitPhotos { visit }).await?;
     let kept = photos.iter().filter(|one| one.photo.file().is_some());
-    Ok(kept.map(|one| one.photo.job.0).collect())
+    Ok(kept.map(|one| one.photo.reader().0).collect())
 }
 
 /// A pack on two photos counts on one of them.

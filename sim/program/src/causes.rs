@@ -262,7 +262,7 @@ mod tests {
             (Time(20), Fact::Short { short: None }),
         ];
         let said = |from, until| meanwhile(&story, Time(from), Time(until)).remove(0);
-        assert!(said(6, 9).contains("every pool is dry"));
+        assert!(said(6, 9).contains("every pool is empty"));
         assert!(said(21, 30).starts_with("nothing stood in the way"));
     }
 

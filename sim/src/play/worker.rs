@@ -362,6 +362,8 @@ impl SimWorker {
                 cause,
                 rows: RowsBuilder::default().finish(),
                 logs: Vec::new(),
+                is_excused: false,
+                steps: Vec::new(),
                 version: None,
             };
             results.push((report, builder));

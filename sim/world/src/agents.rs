@@ -55,6 +55,8 @@ pub struct Agent {
     pub name: String,
     /// The one recogniser that the agent offers.
     pub recogniser: &'static str,
+    /// The memory that the agent offers, in MiB.
+    pub memory_mib: u32,
     rng: Rng,
     slots: u32,
     spool_max: u64,
@@ -80,6 +82,7 @@ impl Agent {
             gone: false,
             name: format!("agent-{node}"),
             recogniser: rebound_agent::machine::NOOP,
+            memory_mib: 1_024 * slots,
             slower,
             rng,
             slots,
@@ -109,7 +112,7 @@ impl Agent {
         self.epoch += 1;
         let resources = Resources {
             milli_cpu: 1_000 * self.slots,
-            memory_mib: 1_024 * self.slots,
+            memory_mib: self.memory_mib,
             gpus: 0,
         };
         let config = Config {
@@ -170,7 +173,18 @@ impl Agent {
             0 => (took, failed(v1::Cause::Input, "not an image")),
             1 => (took, failed(v1::Cause::Crashed, "the recogniser died")),
             2 => (HANGS_FOR, failed(v1::Cause::Timeout, "no answer in time")),
-            _ if self.rng.chance(500_000) => (took, failed(v1::Cause::Recogniser, "bad luck")),
+            _ if self.rng.chance(500_000) => {
+                let causes = [
+                    v1::Cause::Recogniser,
+                    v1::Cause::Memory,
+                    v1::Cause::Setup,
+                    v1::Cause::Source,
+                ];
+                (
+                    took,
+                    failed(causes[(nature >> 40) as usize % causes.len()], "bad luck"),
+                )
+            }
             _ => (took, Ok(answer(uri))),
         }
     }

@@ -60,6 +60,8 @@ pub struct Checks {
     holders: BTreeMap<(JobId, u64), (Index, Fence, WorkerId)>,
     /// How many times each task was assigned.
     assigned: BTreeMap<(JobId, u64), u32>,
+    /// When each task last came back because of an outage.
+    tested: BTreeMap<(JobId, u64), Time>,
     /// For each suspect photo: the earliest time at which it may be assigned again. If its worker was lost, this is the
     /// time by which that worker must have stopped processing it.
     suspects: BTreeMap<(JobId, u64), Time>,
@@ -116,6 +118,7 @@ impl Checks {
             recorded: BTreeMap::new(),
             holders: BTreeMap::new(),
             assigned: BTreeMap::new(),
+            tested: BTreeMap::new(),
             suspects: BTreeMap::new(),
             quorums: Quorums::default(),
             fresh: FreshnessCheck::default(),
@@ -497,6 +500,13 @@ impl Checks {
             Fact::Requeued { task, cause, .. } => {
                 self.suspected(event.at, (job, task), cause);
                 self.holders.remove(&(job, task));
+                // A photo may test an outage any number of times, but only after pauses.
+                if cause.is_excusable() && cause != Cause::Memory {
+                    let before = self.tested.insert((job, task), event.at);
+                    let has_paused = before.is_none_or(|before| event.at.0 >= before.0 + 2 * SECOND);
+                    let times = self.assigned.entry((job, task)).or_default();
+                    *times = times.saturating_sub(has_paused.into());
+                }
             }
             Fact::JobCancelled { .. } => {
                 self.ended.insert(job, event.at);

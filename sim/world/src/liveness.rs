@@ -1,4 +1,4 @@
-//! The liveness mode: parts of the cloud break and stay broken, and no operator comes. Start with [`run`].
+//! The liveness mode: parts that photos need break and stay broken, and no operator comes. Start with [`run`].
 //!
 //! A seed runs twice. The healthy run shows where the cluster likes to buy, how long photos take and what they cost.
 //! The second run breaks just those places, and is compared with the first.
@@ -78,11 +78,23 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
             outcome.violations.push(wrong);
         }
     };
-    if broken[0].scope == Scope::All {
-        return check_thrift("an hour of probes", record.probed, HOUR_OF_PROBES);
+    if broken[0].stops_all() {
+        // A download that trickles does end, so its machine stays and costs money.
+        let money = if broken[0].symptom == Symptom::Trickles {
+            u64::MAX
+        } else {
+            HOUR_OF_PROBES.1
+        };
+        return check_thrift("an hour of probes", record.probed, (HOUR_OF_PROBES.0, money));
     }
     let parts = broken.len() as u64;
-    let most = |healthy: u64, probes: u64| healthy * (THRIFT + parts - 1) + probes * parts;
+    // A process that needs more memory needs more of a machine. Each new process loads its model.
+    let dearer = match broken[0].symptom {
+        Symptom::Outgrows => 4,
+        Symptom::Leaks | Symptom::Wears => 2,
+        _ => 1,
+    };
+    let most = |healthy: u64, probes: u64| healthy * dearer * (THRIFT + parts - 1) + probes * parts;
     // Only a person can help if the cloud ends or stops no machine.
     if !broken.iter().any(Breakage::needs_person) {
         let most = (most(healthy.bought.0, PROBES.0), most(healthy.bought.1, PROBES.1));
@@ -91,7 +103,11 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
     let aim = (3 * case.usual_boot()).max(2 * MINUTE);
     // A photo that has begun on a sick machine is not taken from it. Probes get real photos too.
     let stuck = |breakage: &Breakage| match breakage.symptom {
-        Symptom::Freezes | Symptom::Crawls => 2 * PHOTO_TIMEOUT,
+        // The servers' next tests come within a minute.
+        _ if matches!(breakage.scope, Scope::Leader(_)) => 2 * MINUTE,
+        Symptom::Freezes | Symptom::Crawls | Symptom::Trickles => 2 * PHOTO_TIMEOUT,
+        // The memory doubles twice, and each time a larger machine may have to boot.
+        Symptom::Outgrows => 2 * case.usual_boot(),
         _ => 0,
     };
     let stuck: u64 = broken.iter().map(stuck).sum();

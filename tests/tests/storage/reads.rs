@@ -129,6 +129,8 @@ fn compare_task(reader: &Reader, image: &Image, env: EnvId, job: JobId, task: u6
         losses: 0,
         deaths: 0,
         not_before: None,
+        arrived: Default::default(),
+        underway: None,
     };
     let TaskRecords {
         uri: found,

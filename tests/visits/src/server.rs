@@ -242,6 +242,10 @@ impl Host for ThisServer {
     fn certificate_until_us(&self) -> u64 {
         0
     }
+    fn diagnosis(&self) -> v1::DiagnoseReply {
+        v1::DiagnoseReply::default()
+    }
+
     fn has_joined(&self, _: ReplicaId) -> bool {
         true
     }

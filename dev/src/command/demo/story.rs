@@ -242,14 +242,15 @@ impl<'a> Story<'a> {
             .filter(|decision| decision.index > printed)
         {
             self.printed = decision.index;
-            let EventView { what, words, .. } = decision.into();
-            let words = match what.as_str() {
-                "policy" | "settled" => continue,
+            let event = EventView::from(decision);
+            let words = match event.what.as_str() {
+                // Shortages come and go while machines are replaced, and the purchases say why.
+                "policy" | "settled" | "short" | "not-short" => continue,
                 // The reason is enough here, without its numbers.
-                "let-go" => words.split(';').next().unwrap_or_default(),
-                _ => &words,
+                "let-go" => event.words.split(';').next().unwrap_or_default(),
+                _ => &event.words,
             };
-            self.print(Time(decision.at_us), &format!("  {what:<7} {words}"));
+            self.print(Time(decision.at_us), &format!("  {}: {words}", event.title()));
         }
     }
 

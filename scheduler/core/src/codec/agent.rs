@@ -1,8 +1,9 @@
 //! Messages between agents and the leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rebound_proto::agent::STEPS;
 use rebound_proto::compression::decompress;
 use rebound_proto::limits::ATTEMPT_LOG_BYTES_MAX;
 use rebound_proto::v1;
@@ -10,11 +11,11 @@ use rebound_proto::v1;
 use super::{cause_in, platform_in, pool_in, resources_in, resources_out};
 use crate::command::{Join, TaskResults};
 use crate::event::Verdict;
-use crate::leader::Cursors;
 use crate::leader::pace::Pace;
+use crate::leader::{Awaited, Cursors, Underway};
 use crate::limits::{
     CONCURRENCY_MAX, DELAYED_JOBS_MAX, PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX,
-    WORKER_HEARTBEAT,
+    UNDERWAY_MAX, WORKER_HEARTBEAT,
 };
 use crate::records::photos::Joined;
 use crate::records::rows::{HEAD_BYTES_MAX, Row, RowsBuilder};
@@ -98,12 +99,13 @@ pub fn worker_message(wire: v1::AgentMessage) -> Result<Option<WorkerMessage>, C
             at_risk,
             generation: _,
             delayed,
+            underway,
         })) => Some(WorkerMessage::Heartbeat {
             running,
             spooled,
             spool_full,
             pace: pace(answer_us, fetch_us, &paces),
-            cursors: cursors(&started, &delayed),
+            cursors: cursors(&started, &delayed, &underway),
             at_risk,
         }),
         Some(Body::Results(results)) => {
@@ -149,13 +151,25 @@ fn pace(answer: u64, fetch: u64, paces: &[v1::Pace]) -> Pace {
 }
 
 /// How far a worker is in its runs, as it reported: for each run, the first task that has not started.
-fn cursors(started: &[v1::Started], delayed: &[v1::Delayed]) -> Cursors {
+fn cursors(started: &[v1::Started], delayed: &[v1::Delayed], underway: &[v1::Underway]) -> Cursors {
     let mut cursors = Cursors::default();
     for one in started.iter().take(STARTED_MAX) {
         cursors.record(JobId(one.job), Fence(one.given), one.next);
     }
     let delayed = delayed.iter().take(DELAYED_JOBS_MAX);
     cursors.delayed = delayed.map(|one| (JobId(one.job), one.count)).collect();
+    let underway = underway.iter().take(UNDERWAY_MAX).map(|photo| Underway {
+        job: JobId(photo.job),
+        fence: Fence(photo.given),
+        task: photo.task,
+        steps: photo.steps_ms[..].try_into().unwrap_or_default(),
+        awaited: match photo.awaited() {
+            v1::Awaited::Photo => Awaited::Photo,
+            v1::Awaited::Version => Awaited::Version(photo.percent.min(100)),
+            v1::Awaited::Gallery => Awaited::Gallery,
+        },
+    });
+    cursors.underway = underway.collect();
     cursors
 }
 
@@ -191,6 +205,9 @@ fn check_columns(run: &v1::ResultRun) -> Result<(), CommandError> {
     }
     if ![0, count].contains(&run.logs.len()) || run.logs.iter().any(|log| log.len() > ATTEMPT_LOG_BYTES_MAX) {
         return Err(invalid("has logs that do not fit"));
+    }
+    if ![0, count * STEPS].contains(&run.steps_ms.len()) {
+        return Err(invalid("has steps that do not fit"));
     }
     let mut causes = run.causes.iter().filter_map(|cause| cause_in(*cause));
     if let Some(cause) = causes.find(|cause| !cause.is_workers()) {
@@ -258,6 +275,14 @@ fn add_task_results(run: &v1::ResultRun, reports: &mut Vec<TaskResults>) {
                 first: run.first + from as u64,
                 version: run.version[..].try_into().ok(),
                 logs: run.logs.get(from..=at).unwrap_or_default().to_vec(),
+                is_excused: false,
+                steps: run
+                    .steps_ms
+                    .as_chunks()
+                    .0
+                    .get(from..=at)
+                    .unwrap_or_default()
+                    .to_vec(),
                 fence: Fence(run.given),
                 cause: cause_in(cause_at(at)),
                 rows,
@@ -292,7 +317,8 @@ pub fn welcome(
 /// What was already sent on a worker's stream, and so is not sent again.
 #[derive(Default)]
 pub struct SentCache {
-    specs: BTreeSet<SpecId>,
+    /// Each with its memory in MiB, which may change.
+    specs: BTreeMap<SpecId, u32>,
     /// The runs of the last desired set that was sent. Their photos' URIs need not be sent again: a run with the same
     /// fence can lose tasks, but never gains any.
     runs: BTreeSet<(JobId, Fence)>,
@@ -316,7 +342,10 @@ pub fn desired(
     });
     let runs = runs.collect();
     cache.runs = own.runs.iter().map(|run| (run.job, run.fence)).collect();
-    let new_specs = own.specs.iter().filter(|(id, _)| cache.specs.insert(**id));
+    let new_specs = own.specs.iter().filter(|(id, spec)| {
+        let mib = spec.resources.memory_mib;
+        cache.specs.insert(**id, mib) != Some(mib)
+    });
     let specs = new_specs.map(|(id, spec)| v1::Spec {
         id: id.0,
         recogniser: spec.recogniser.clone(),

@@ -441,6 +441,8 @@ mod tests {
             losses: 5,
             deaths: 1,
             not_before: None,
+            arrived: Time(0),
+            underway: None,
         };
         let counts = |cause| {
             let record = ResultRecord {
@@ -452,6 +454,7 @@ mod tests {
                 recorded: Time(3),
                 output: StoredOutput::Plain(Bytes::new()),
                 version: Default::default(),
+                steps: Default::default(),
             };
             let reply = task(&view, String::new(), Some(record), Vec::new());
             (reply.attempts, reply.losses, reply.deaths)

@@ -15,6 +15,7 @@ use crate::state::fleet::control::Brake;
 use crate::state::fleet::launches::{Launch, Outcome};
 use crate::state::fleet::machines::{EndReason, Machine};
 use crate::state::fleet::profile::QuarterRecord;
+use crate::types::counted;
 use crate::types::{InstanceId, LaunchId, MicroUsd, Pool, SECOND};
 
 /// The protobuf message with the load of each quarter hour of the week, in photos per hour: what past weeks needed, and
@@ -108,7 +109,7 @@ pub fn status(view: &FleetView) -> v1::ScaleStatusReply {
             .collect(),
         now_us: view.now.0,
         short: shortage
-            .map(|(shortage, _)| explain_shortage(shortage.why, &control.doubts))
+            .map(|(shortage, _)| explain_shortage(shortage.why, control))
             .unwrap_or_default(),
         short_us: shortage.map_or(0, |(_, at)| at.0),
         short_missing: shortage.map_or(0, |(shortage, _)| shortage.missing),
@@ -191,7 +192,7 @@ pub fn describe_shortage(why: ShortageCause) -> String {
         ShortageCause::Braked => "a brake is on".to_owned(),
         ShortageCause::NoPool => "no pool with an on-demand price could do it: see `rebound market prices`, and on EC2 `rebound cloud check`"
             .to_owned(),
-        ShortageCause::AllClosed => "every pool is dry, avoided, banned, or too dear".to_owned(),
+        ShortageCause::AllClosed => "every pool is empty, avoided, banned, or above the price threshold".to_owned(),
         ShortageCause::Capped(Capped::Quota) => "the account's quota of vCPUs is used up".to_owned(),
         ShortageCause::Capped(Capped::Rate) => "EC2 starts no more than two machines a second".to_owned(),
         ShortageCause::Capped(cap) => format!("the cap {}", cap_name(cap)),
@@ -243,8 +244,12 @@ pub fn machine(id: &InstanceId, own: &Machine) -> v1::Machine {
 pub fn describe_need(because: &Sizing) -> String {
     match &because.ahead {
         Some(ahead) => describe_ahead(ahead),
-        None if because.missing == 0 => format!("{} photos are done sooner", because.photos),
-        None => format!("{} of {} photos would be late", because.missing, because.photos),
+        None if because.missing == 0 => format!("{} will be done sooner", counted(because.photos, "photo")),
+        None => format!(
+            "{} of {} would be late",
+            because.missing,
+            counted(because.photos, "photo")
+        ),
     }
 }
 
@@ -295,7 +300,7 @@ fn hindered(own: &Launch, hindrance: &Hindrance) -> Vec<String> {
             CallFailure::PutOff => "the cloud could not do it then",
             CallFailure::Silence => "no answer said what was done",
         };
-        format!("called {times} times so far: {met}")
+        format!("called {} so far: {met}", counted(times.into(), "time"))
     });
     lacked.chain(tried).collect()
 }
@@ -386,7 +391,9 @@ pub fn describe_not_chosen(why: NotChosen) -> &'static str {
     match why {
         NotChosen::Dearer => "dearer",
         NotChosen::AboveThreshold => "spot is above the threshold",
-        NotChosen::Closed => "it had no machine, and is left alone for a while",
+        NotChosen::Closed => {
+            "it gave no machine, or its machines were taken back; it is left alone for a while"
+        }
         NotChosen::Avoided => "something there has failed; `rebound scale status` says what",
         NotChosen::Banned => "banned",
         NotChosen::NotAllowed => "the policy does not buy this market",

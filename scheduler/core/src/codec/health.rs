@@ -1,11 +1,13 @@
-//! Describes in words which parts of the cloud are avoided, and why.
+//! Messages about health: which parts of the cloud are avoided and why, and which ways out of a server are broken.
 
 use rebound_proto::v1;
 
 use super::fleet::describe_shortage;
 use super::ledger::describe_pool;
 use crate::command::ShortageCause;
-use crate::state::{Doubt, Doubts, Fault, Part};
+use crate::leader::{Outlet, SelfTest};
+use crate::limits::DOUBT_WORDS_MAX;
+use crate::state::{Control, Doubt, Doubts, Fault, Part};
 use crate::types::Market;
 
 /// A part of the cloud in words, such as `zone euw1-az1`.
@@ -32,6 +34,7 @@ pub fn describe_doubt(doubt: &Doubt) -> String {
         Fault::Silent => "a machine fell silent",
         Fault::Fails => "photos kept failing on a machine",
         Fault::Slow => "photos took far too long on a machine",
+        Fault::Taken => "machines were taken back before their first photo",
     };
     match doubt.words.as_str() {
         "" => fault.to_owned(),
@@ -68,16 +71,61 @@ pub fn avoided(doubts: &Doubts) -> Vec<v1::AvoidedPart> {
     all.collect()
 }
 
-/// Like [`describe_shortage`]. But if no pool is left, it names the failure of the part that has failed most often.
-pub fn explain_shortage(why: ShortageCause, doubts: &Doubts) -> String {
-    match doubts.0.iter().rev().max_by_key(|(_, doubt)| doubt.tries) {
+/// Like [`describe_shortage`]. But if no pool is left, it names the failure of the part that has failed most often, and
+/// the setting that may keep photos from other regions.
+pub fn explain_shortage(why: ShortageCause, control: &Control) -> String {
+    match control.doubts.0.iter().rev().max_by_key(|(_, doubt)| doubt.tries) {
         Some((part, doubt)) if why == ShortageCause::AllClosed => {
-            format!(
-                "no pool is left, and {} is avoided: {}",
-                describe_part(part),
-                describe_doubt(doubt)
-            )
+            let (name, failure) = (describe_part(part), describe_doubt(doubt));
+            let setting = match part {
+                Part::Region(_) if !control.policy.uploads_may_leave => {
+                    ". Uploads go to no other region while the policy has `uploads_may_leave = false`"
+                }
+                _ => "",
+            };
+            format!("no pool is left, and {name} is avoided: {failure}{setting}")
         }
         _ => describe_shortage(why),
+    }
+}
+
+/// Reads what a server says of its ways out. Kinds that this build does not know are left out.
+pub fn self_test_in(wire: &v1::SelfTest) -> SelfTest {
+    let broken = wire.broken.iter().filter_map(|broken| {
+        let outlet = match (&*broken.kind, &*broken.name) {
+            ("store", "reads") => Outlet::StoreReads,
+            ("store", _) => Outlet::StoreWrites,
+            ("disk", _) => Outlet::Disk,
+            ("cloud", region) => Outlet::Cloud(region.to_owned()),
+            ("queue", name) => Outlet::Queue(name.to_owned()),
+            _ => return None,
+        };
+        Some((outlet, broken.error.chars().take(DOUBT_WORDS_MAX).collect()))
+    });
+    SelfTest {
+        rounds: wire.rounds,
+        broken: broken.collect(),
+    }
+}
+
+/// The protobuf message of a server's test of its ways out.
+pub fn self_test_out(own: &SelfTest) -> v1::SelfTest {
+    let broken = own.broken.iter().map(|(outlet, error)| {
+        let (kind, name) = match outlet {
+            Outlet::StoreReads => ("store", "reads"),
+            Outlet::StoreWrites => ("store", "writes"),
+            Outlet::Disk => ("disk", ""),
+            Outlet::Cloud(region) => ("cloud", &**region),
+            Outlet::Queue(name) => ("queue", &**name),
+        };
+        v1::BrokenOutlet {
+            kind: kind.to_owned(),
+            name: name.to_owned(),
+            error: error.clone(),
+        }
+    });
+    v1::SelfTest {
+        rounds: own.rounds,
+        broken: broken.collect(),
     }
 }

@@ -17,6 +17,7 @@ use crate::state::fleet::decisions::{Decision, DecisionKind};
 use crate::state::fleet::launches::{ClosureReason, Outcome};
 use crate::state::fleet::machines::Termination;
 use crate::state::fleet::spend::Hour;
+use crate::types::counted;
 use crate::types::{Index, Market, MicroUsd, Pool, SECOND, Time};
 
 /// The protobuf message of what machines cost.
@@ -248,9 +249,13 @@ fn describe(kind: &DecisionKind, at: Time) -> (&'static str, String) {
             because,
             ..
         } => ("launch", launched(*count, pools, because)),
-        DecisionKind::Dropped { count, why } => {
-            ("dropped", format!("{count} machines are not asked for: {why}"))
-        }
+        DecisionKind::Dropped { count, why } => (
+            "dropped",
+            format!(
+                "the cluster does not ask for {}: {why}",
+                counted((*count).into(), "machine")
+            ),
+        ),
         DecisionKind::Settled {
             launch,
             got,
@@ -340,7 +345,10 @@ fn describe(kind: &DecisionKind, at: Time) -> (&'static str, String) {
         DecisionKind::Thawed => ("thaw", "a person released the brake".to_owned()),
         DecisionKind::Shortage { short: Some(short) } => {
             let why = describe_shortage(short.why);
-            ("short", format!("{} photos will be late: {why}", short.missing))
+            (
+                "short",
+                format!("{} will be late: {why}", counted(short.missing, "photo")),
+            )
         }
         DecisionKind::Shortage { short: None } => ("not-short", "photos will be in time again".to_owned()),
     }
@@ -408,7 +416,7 @@ mod tests {
                 ..Sizing::default()
             },
         });
-        assert_eq!(started.words, "i-1 stood still: 500 photos are done sooner");
+        assert_eq!(started.words, "i-1 stood still: 500 photos will be done sooner");
         let ended = by(DecisionKind::Ended {
             machine: InstanceId("i-1".into()),
             how: Termination::Reclaimed,

@@ -1,29 +1,48 @@
-//! The leader's one idea of health. It has three rules:
+//! The leader's one idea of health: which part is broken, and what follows from that.
+//!
+//! | part | judged in | remedy |
+//! |---|---|---|
+//! | a server's ways out | [`servers`] | the leader hands over |
+//! | the file store, a source, a worker's set-up | [`blockages`] | photos wait, and one tests |
+//! | a recogniser's memory | [`memory`] | fewer processes, or a larger machine |
+//! | a worker | [`failing_workers`], [`crawls`], [`readers`] | photos go elsewhere, and a bought machine ends |
+//! | a part of the cloud | [`starts`], [`readers`], [`unfit`](mod@unfit) | the policy buys elsewhere |
+//!
+//! Parts of the cloud have three rules:
 //!
 //! 1. A failure counts against all that the machine belongs to: its region, zone, market, processor, family and pool.
 //! 2. A success counts for all of them, and ends their doubt.
 //! 3. The policy buys where there is least doubt, and sends probes to the rest (`plan/capacity/probe.rs`).
 //!
-//! [`starts`] finds launches and boots that fail, and [`readers`] finds workers that read no photos. Start with
-//! [`Health::judge`].
+//! Start with [`Health::review`], which sees each report of a worker, and [`Health::judge`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Leader;
-use super::observe::fleet::unfit;
-use crate::command::{AheadReason, Command, NotChosen, Scale};
+use crate::command::{AheadReason, Command, NotChosen, Scale, TaskResults};
+use crate::event::{Cause, Event};
 use crate::limits::{DOUBT_KEPT_FOR, DOUBT_WORDS_MAX, DOUBTS_MAX};
-use crate::plan::fleet::{MINUTE, Unit};
+use crate::plan::fleet::{Fleet, MINUTE, Unit};
+use crate::plan::market::MarketView;
 use crate::policy::BuyingPolicy;
 use crate::state::generations::GenerationState;
-use crate::state::{Doubt, Doubts, EndReason, Fault, Launch, Machine, Part, State};
-use crate::types::{InstanceId, LaunchId, Pool, SECOND, SpecId, Time, WorkerId};
-use crate::version::HEALTH;
+use crate::state::{Doubt, Doubts, EndReason, Fault, Job, Launch, Machine, Part, State};
+use crate::types::{EnvId, InstanceId, LaunchId, Pool, SECOND, SpecId, Time, WorkerId};
+use crate::version::{BLAME, HEALTH};
 
+pub(crate) mod blockages;
+pub(crate) mod crawls;
+pub(crate) mod failing_workers;
+mod memory;
 mod readers;
+pub(crate) mod servers;
 mod starts;
+mod unfit;
 
+use failing_workers::{FailedPhotos, FailingWorkers, may_be_worker_fault};
 pub(crate) use readers::{TRIES_MAX, Trust};
+use servers::{Outlet, Servers};
+pub(crate) use unfit::unfit;
 
 /// A machine that has ended still counts as a failure or a success for this many µs.
 const WITNESS_FOR: u64 = 5 * MINUTE;
@@ -98,12 +117,29 @@ impl<'a> Round<'a> {
     }
 }
 
+/// What the review of one report looks at.
+#[derive(Clone, Copy)]
+pub(crate) struct Review<'a> {
+    state: &'a State,
+    market: &'a MarketView,
+    now: Time,
+    worker: WorkerId,
+    env: EnvId,
+    job: &'a Job,
+}
+
 /// What a leader knows of broken parts. Only the doubts go into the log. A new leader finds the rest again.
 #[derive(Default)]
 pub(crate) struct Health {
     pub doubts: Doubts,
     pub starts: starts::Starts,
     pub readers: readers::Readers,
+    /// Workers on which photos of some spec keep failing. Such a worker gets no photos of that spec for a while.
+    pub workers: FailingWorkers,
+    /// Photos that failed, and on which workers. Such a photo goes to another worker if one can run it.
+    pub failed: FailedPhotos,
+    pub servers: Servers,
+    memory: memory::Memory,
     /// The doubts that were last proposed, and when.
     proposed: (Doubts, Time),
     /// When this leader first judged, and the policy's `template` in the last round.
@@ -112,13 +148,98 @@ pub(crate) struct Health {
 
 impl Health {
     /// Goes on from the doubts of the last leader.
-    pub fn of(state: &State) -> Health {
+    pub fn of(state: &State, servers: Servers) -> Health {
         let doubts = state.control.get().doubts;
-        Health {
+        let mut health = Health {
             proposed: (doubts.clone(), Time(0)),
             doubts,
+            failed: FailedPhotos::of(state),
+            servers,
             ..Health::default()
+        };
+        let is_store_down = health.servers.lacks(&Outlet::StoreReads);
+        health.failed.blockages.tick(state, state.now(), is_store_down);
+        health
+    }
+
+    /// Decides whether the attempts of a worker's report are excused, before it is proposed. The command that it may
+    /// return must be proposed first.
+    pub fn review(
+        &mut self,
+        (state, market, now): (&State, &MarketView, Time),
+        worker: WorkerId,
+        report: &mut TaskResults,
+    ) -> Option<Command> {
+        if report.cause.is_none() && self.failed.blockages.is_empty() {
+            return None;
         }
+        let (env, job) = state.jobs.get(report.job)?;
+        let holds = |task| {
+            let run = state.runs.of_task(env, report.job, task);
+            run.is_some_and(|(_, run)| (run.fence, run.worker) == (report.fence, worker))
+        };
+        if !(report.first..report.end()).any(holds) {
+            return None;
+        }
+        let review = Review {
+            state,
+            market,
+            now,
+            worker,
+            env,
+            job,
+        };
+        report.is_excused = self.failed.blockages.review(review, report);
+        let lacks_memory = report.cause == Some(Cause::Memory) && state.version() >= BLAME;
+        lacks_memory
+            .then(|| self.memory.review(review, report))?
+            .map(Command::SetMemory)
+    }
+
+    /// Notes the outcomes of attempts that an event reports. `elapsed`: µs since this server started.
+    pub fn record(&mut self, state: &State, event: &Event, elapsed: u64) {
+        let spec_of = |job| state.jobs.get(job).map(|(_, job)| job.spec);
+        self.workers.record(event, elapsed, &self.failed, spec_of);
+        self.record_attempt(state, event);
+        self.memory.record(state, event);
+        self.failed.record(event);
+    }
+
+    /// Once a second. Returns true if workers may get further photos, and the commands to propose.
+    pub fn tick(&mut self, state: &State, now: Time) -> (bool, Vec<Command>) {
+        let is_store_down = self.servers.lacks(&Outlet::StoreReads);
+        let frees = self.failed.blockages.tick(state, now, is_store_down);
+        let changes = self.memory.tick(state, now).into_iter();
+        (frees, changes.map(Command::SetMemory).collect())
+    }
+
+    /// Takes from the policy's view the photos that no further machine would read.
+    pub fn withhold(&self, state: &State, fleet: &mut Fleet) {
+        for need in &mut fleet.needs {
+            self.failed.blockages.withhold(state, need);
+            if let Some(photos) = self.readers.worth_buying_for(need.spec) {
+                blockages::keep_last(need, photos);
+            }
+        }
+        fleet.needs.retain(|need| !need.due.is_empty());
+        let takes_no_uploads = [Outlet::StoreReads, Outlet::StoreWrites]
+            .iter()
+            .any(|outlet| self.servers.lacks(outlet));
+        fleet.expected.retain(|expected| {
+            expected.is_canary() || !(takes_no_uploads || self.is_stopped(state, &expected.recogniser))
+        });
+    }
+
+    /// True if photos that arrive for this recogniser will probably wait, whatever is bought.
+    pub fn is_stopped(&self, state: &State, recogniser: &str) -> bool {
+        let specs = state.jobs.unended_specs();
+        let named = specs.filter(|spec| {
+            state
+                .specs
+                .get(*spec)
+                .is_some_and(|spec| spec.name() == recogniser)
+        });
+        named.map(|spec| self.failed.blockages.is_stopped(spec)).min() == Some(true)
     }
 
     /// Counts new failures and successes. It runs before each scaling round.
@@ -132,7 +253,13 @@ impl Health {
                 .for_each(|doubt| doubt.retry = round.now);
         }
         self.starts.judge(round, *began, &leader.calls, &mut self.doubts);
-        self.readers.judge(round, leader, clock_rate, &mut self.doubts);
+        let evidence = readers::Evidence {
+            leader,
+            clock_rate,
+            workers: &self.workers,
+            failed: &self.failed,
+        };
+        self.readers.judge(round, evidence, &mut self.doubts);
         if !self.doubts.0.is_empty() {
             self.acquit(round);
             self.forget(round, &unfit(round.state, &leader.market));
@@ -148,6 +275,7 @@ impl Health {
             match doubt.fault {
                 Fault::Refused | Fault::Unanswered | Fault::Dry => machine.wanted >= doubt.counts_from,
                 Fault::NoJoin => is_later && worker.is_some(),
+                Fault::Taken => is_later && machine.first_result.is_some() && machine.notice.is_none(),
                 Fault::Lacks => {
                     let spec = state
                         .specs

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::leader::failing_workers::{FailedPhotos, WorkerFailures};
+use crate::leader::health::failing_workers::{FailedPhotos, WorkerFailures};
 use crate::leader::pace::{Pace, credit};
 use crate::limits::{CREDIT_TASKS_MAX, DELAYED_PER_JOB_MAX};
 use crate::plan::PlacementLimits;
@@ -111,6 +111,19 @@ impl RetryTargets<'_> {
             barred.extend(on);
         }
         barred
+    }
+
+    /// The same for the photo that tests a blocked job. It also avoids the workers on which others have failed.
+    fn test_not_on(&self, state: &State, job: JobId, task: u64, spec: SpecId) -> Vec<WorkerId> {
+        let barred = self.not_on(state, job, task, spec);
+        let failed_on = self.failed.blockages.failed_on(spec, job);
+        let all = Vec::from_iter(barred.iter().copied().chain(failed_on));
+        let mut able = self.able.get(&spec).into_iter().flatten();
+        if able.any(|worker| !all.contains(worker)) {
+            all
+        } else {
+            barred
+        }
     }
 }
 
@@ -274,7 +287,8 @@ fn find_tails(
     if !workers.iter().any(|one| over(one).is_lt()) {
         return;
     }
-    let loaded = workers.iter().filter(|one| over(one).is_gt());
+    let crawls = |known: &WorkerInfo| known.cursors.is_some_and(|cursors| cursors.crawl.is_some());
+    let loaded = workers.iter().filter(|one| over(one).is_gt() || crawls(&one.2));
     let loaded: Vec<LoadedWorker> = loaded
         .map(|(id, worker, known)| LoadedWorker {
             id: *id,
@@ -449,6 +463,14 @@ fn pieces(
         }
         (left > 0, bound > 0)
     };
+    if let Some(test) = targets.failed.blockages.test_of(spec, id) {
+        let waits =
+            |task: &u64| job.is_never_assigned(*task) || state.retries.due_from(id, *task) == Some(*task);
+        if let Some(task) = test.filter(waits) {
+            push(task, 1, targets.test_not_on(state, id, task, spec));
+        }
+        return room - left;
+    }
     for tasks in [job.late_to..u64::MAX, 0..job.late_to] {
         let late = tasks.start < job.late_to;
         let behind = job.behind.iter().filter(|_| late).copied();

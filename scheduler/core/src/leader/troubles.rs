@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Leader;
-use super::failing_workers::may_be_worker_fault;
-use super::observe::fleet::unfit;
+use super::health::failing_workers::may_be_worker_fault;
+use super::health::unfit;
 use crate::event::{Cause, Event, Fact};
 use crate::plan::fleet::MINUTE;
 use crate::policy::Mode;
 use crate::state::recognisers::{Status, Version};
 use crate::state::{Spare, State};
 use crate::types::{SpecId, Time};
+
+mod parts;
 
 /// Failures count for this many minutes.
 const FAILING_MINUTES: u64 = 5;
@@ -43,9 +45,13 @@ pub(crate) struct RecentOutcomes {
 
 impl RecentOutcomes {
     pub fn record(&mut self, state: &State, event: &Event) {
-        let (count, cause, is_final) = match event.fact {
-            Fact::Recorded { count, cause, .. } => (count, cause, true),
-            Fact::Requeued { cause, .. } if !cause.is_loss() => (1, Some(cause), false),
+        let (task, count, cause, is_final) = match event.fact {
+            Fact::Recorded {
+                first, count, cause, ..
+            } => (first, count, cause, true),
+            Fact::Requeued { task, cause, .. } if !cause.is_loss() && !cause.is_excusable() => {
+                (task, 1, Some(cause), false)
+            }
             _ => return,
         };
         let Some((id, (_, job))) = event.job.and_then(|id| Some((id, state.jobs.get(id)?))) else {
@@ -58,11 +64,14 @@ impl RecentOutcomes {
         match cause {
             None => *read += count,
             Some(cause)
-                if may_be_worker_fault(cause) || matches!(cause, Cause::Quarantined | Cause::WorkerLost) =>
+                if may_be_worker_fault(cause)
+                    || cause.is_excusable()
+                    || matches!(cause, Cause::Quarantined | Cause::WorkerLost) =>
             {
                 *attempts += count;
                 *failed += if is_final { count } else { 0 };
-                self.last_failure = format!("{cause:?} in job {id}").to_lowercase();
+                self.last_failure =
+                    format!("{cause:?} in job {id}; see `rebound task show {id} {task}`").to_lowercase();
             }
             Some(_) => {}
         }
@@ -82,7 +91,7 @@ impl RecentOutcomes {
 impl Leader {
     /// All that keeps failing now.
     pub(crate) fn troubles(&self, state: &State, now: Time) -> Vec<Trouble> {
-        let mut all = Vec::new();
+        let mut all = self.broken_parts(state, now);
         let mut add = |is_critical, name, detail| {
             all.push(Trouble {
                 name,

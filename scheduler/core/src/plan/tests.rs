@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::command::{Command, Deadline, ENTRY_VERSION, Entry, Join, Open, SetQuota, Spec, TaskResults};
 use crate::event::Cause;
-use crate::leader::failing_workers::{FailedPhotos, FailingWorkers};
+use crate::leader::health::failing_workers::{FailedPhotos, FailingWorkers};
 use crate::leader::pace::Pace;
 use crate::leader::{Cursors, ObserveFor, WorkerInfo, observe};
 use crate::limits::{REASSIGN_MARGIN, REASSIGNMENTS_MAX};
@@ -160,6 +160,8 @@ fn report(job: JobId, first: u64, fence: Fence, cause: Option<Cause>) -> TaskRes
             output: &[],
         }),
         logs: Vec::new(),
+        is_excused: false,
+        steps: Vec::new(),
         version: None,
     }
 }

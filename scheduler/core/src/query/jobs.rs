@@ -199,6 +199,13 @@ impl JobView {
     /// The view of a job, without an estimate of its end.
     pub(super) fn new(cx: &Context<'_>, env: EnvId, id: JobId, job: &Job) -> JobView {
         let state = cx.state;
+        let blockage = cx
+            .leader
+            .and_then(|leader| leader.health.failed.blockages.of(job.spec, id));
+        let waiting_for = |for_tenant| match blockage.filter(|_| job.waiting() > 0) {
+            Some(cause) => crate::leader::health::blockages::waiting_for(cause),
+            None => state.waiting_for(job, for_tenant),
+        };
         JobView {
             id,
             environment: state
@@ -209,8 +216,8 @@ impl JobView {
                 .clone(),
             job: job.clone(),
             spec: state.specs.get(job.spec).expect("a job's spec").clone(),
-            waiting_for: state.waiting_for(job, false),
-            tenant_waits_for: state.waiting_for(job, true),
+            waiting_for: waiting_for(false),
+            tenant_waits_for: waiting_for(true),
             held_until: state.held_until(job.spec).filter(|_| job.waiting() > 0),
             suspects: cx
                 .past

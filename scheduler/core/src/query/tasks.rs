@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::jobs::{job_lookup, own_job};
 use super::{Context, Query, page_size};
+use crate::leader::Underway;
 use crate::limits::RESULTS_PAGE_MAX;
 use crate::reply::CommandError;
 use crate::state::past::{Lookup, Take};
@@ -127,7 +128,17 @@ impl Query for GetTask {
             TaskEnd::Unended if assignment.is_some() => TaskState::Assigned,
             TaskEnd::Unended => TaskState::Waiting,
         };
+        let underway = assignment.and_then(|(fence, worker)| {
+            let all = &cx.leader?.cursors.get(&worker)?.underway;
+            let is_it = |photo: &&Underway| (photo.job, photo.fence, photo.task) == (job, fence, task);
+            Some((cx.now, *all.iter().find(is_it)?))
+        });
+        let append = cx.state.jobs.append_of(env, job, task);
         Ok(TaskView {
+            arrived: append
+                .and_then(|(_, append)| append.arrived)
+                .unwrap_or(record.opened),
+            underway,
             env,
             job,
             task,
@@ -162,6 +173,10 @@ pub struct TaskView {
     pub deaths: u32,
     /// A retry of the task waits until this time.
     pub not_before: Option<Time>,
+    /// When the photo was submitted.
+    pub arrived: Time,
+    /// How far its worker is with it, and the time from which those steps count back.
+    pub underway: Option<(Time, Underway)>,
 }
 
 /// Where a task stands.

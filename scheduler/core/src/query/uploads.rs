@@ -51,7 +51,7 @@ impl Query for GetVisitPhotos {
             return Ok(Vec::new());
         };
         let view = |photo: &VisitPhoto| PhotoView {
-            task: state.jobs.get_in(env, photo.job).map(|job| match job.phase {
+            task: state.jobs.get_in(env, photo.reader()).map(|job| match job.phase {
                 Phase::Cancelled => TaskState::Cancelled,
                 _ if job.succeeded > 0 => TaskState::Succeeded,
                 _ if job.failed > 0 => TaskState::Failed,

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{Context, Overview, Query};
+use crate::codec::health::explain_shortage;
 use crate::leader::{Leader, Trouble};
 use crate::reply::CommandError;
 use crate::state::past::Lookup;
@@ -14,6 +15,9 @@ use crate::types::{EnvId, JobId, ReplicaId, Time, WorkerId};
 
 /// How many of an environment's undelivered reports are searched for the oldest one.
 const UNDELIVERED_SEARCHED_MAX: u64 = 2_000;
+
+/// How many recognisers the notes on memory name.
+const MEMORY_NOTES_MAX: usize = 3;
 
 /// The signs by which monitoring tells whether the cluster does its work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +46,8 @@ pub struct Vitals {
     pub troubles: Vec<Trouble>,
     /// The parts of the cloud that are avoided.
     pub doubts: Doubts,
+    /// What an operator should know, although it raises no alarm by itself.
+    pub notes: Vec<String>,
 }
 
 /// The reports of one environment that wait to be sent.
@@ -94,8 +100,26 @@ impl Vitals {
                 .map(|leader| leader.troubles(state, now))
                 .unwrap_or_default(),
             doubts: cx.doubts(),
+            notes: notes(state),
         }
     }
+}
+
+/// Why nothing is bought, and which recognisers get more memory than their jobs ask for.
+fn notes(state: &State) -> Vec<String> {
+    let control = state.control.stored();
+    let shortage = control.and_then(|control| Some(explain_shortage(control.shortage?.0.why, control)));
+    let memory = state.learnt_memories().map(|(env, recogniser, learnt)| {
+        let (environment, mib) = (state.environment_name(env), learnt.mib);
+        format!(
+            "{recogniser} ran out of memory in environment {environment}, so it gets {mib} MiB; \
+             raise `memory_mib` in its manifest"
+        )
+    });
+    shortage
+        .into_iter()
+        .chain(memory.take(MEMORY_NOTES_MAX))
+        .collect()
 }
 
 fn since(then: Time, now: Time) -> Duration {
@@ -120,7 +144,8 @@ fn overdue(state: &State, now: Time) -> Duration {
 fn unhealthy_workers(state: &State, leader: &Leader) -> u64 {
     let fails = |id: WorkerId| {
         leader
-            .failing_workers
+            .health
+            .workers
             .of(id)
             .is_some_and(|one| one.worst().is_some())
     };

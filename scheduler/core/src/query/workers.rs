@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::jobs::unknown;
 use super::{Context, Query};
 use crate::leader::WorkerStatus;
-use crate::leader::failing_workers::WorkerFailures;
+use crate::leader::health::failing_workers::WorkerFailures;
 use crate::reply::CommandError;
 use crate::state::past::Lookup;
 use crate::state::work::workers::Worker;
@@ -70,7 +70,7 @@ impl WorkerView {
             let status = *leader.heard.get(&id)?;
             Some(WorkerStatus {
                 ago: Duration::from_micros(cx.elapsed.saturating_sub(status.at)),
-                failing: leader.failing_workers.of(id).and_then(WorkerFailures::worst),
+                failing: leader.health.workers.of(id).and_then(WorkerFailures::worst),
                 ..status
             })
         });

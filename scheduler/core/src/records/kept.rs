@@ -2,6 +2,7 @@
 //! results and attempts; [`KeptTable`] lists all kinds.
 
 use bytes::Bytes;
+use rebound_proto::agent::Steps;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
@@ -29,12 +30,15 @@ pub struct ResultsRecord {
     /// The first bytes of the digest of the recogniser that made them, if that is known.
     #[serde(with = "Added::<16, 10>")]
     pub version: Option<[u8; 4]>,
+    /// The steps of each attempt, counted back from its end. Empty if the worker has timed none.
+    #[serde(with = "Added::<18, 3>")]
+    pub steps: Vec<Steps>,
 }
 
 impl ResultsRecord {
     /// The outcomes, one for each task, in order. Each shares the record's bytes instead of copying them.
     pub fn iter(&self) -> impl Iterator<Item = ResultRecord> {
-        self.rows.iter().map(|row| ResultRecord {
+        self.rows.iter().enumerate().map(|(at, row)| ResultRecord {
             fence: self.fence,
             worker: self.worker,
             cause: self.cause,
@@ -43,6 +47,7 @@ impl ResultsRecord {
             ended: row.ended,
             recorded: self.recorded,
             version: self.version,
+            steps: self.steps.get(at).copied().unwrap_or_default(),
         })
     }
 }
@@ -67,6 +72,8 @@ pub struct ResultRecord {
     pub recorded: Time,
     /// The first bytes of the digest of the recogniser that made it, if that is known.
     pub version: Option<[u8; 4]>,
+    /// The attempt's steps, counted back from its end.
+    pub steps: Steps,
 }
 
 /// An attempt that did not end its task: it failed, was lost, or was taken back. The record's key is the
@@ -83,6 +90,9 @@ pub struct AttemptRecord {
     pub message: Bytes,
     /// When the end of the attempt was recorded, by the cluster's clock.
     pub at: Time,
+    /// The attempt's steps, counted back from its end.
+    #[serde(with = "Added::<18, 4>")]
+    pub steps: Steps,
 }
 
 /// What a recogniser printed during an attempt. The record's key is the [`crate::records::key::log_key`].

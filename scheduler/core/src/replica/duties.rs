@@ -44,7 +44,7 @@ impl Replica {
         leader.cursors.retain(|worker, _| live.live(*worker).is_some());
         leader.losing.retain(|worker| live.live(*worker).is_some());
         let specs = &self.state.specs;
-        leader.failing_workers.retain(
+        leader.health.workers.retain(
             |worker| live.live(worker).is_some(),
             |spec| specs.get(spec).is_some(),
         );
@@ -52,7 +52,8 @@ impl Replica {
         // Request a plan if a worker's pause after failed photos has just ended. Check the last two ticks, so that the
         // end of a pause may be seen twice but is never missed.
         leader.plan_wanted |= leader
-            .failing_workers
+            .health
+            .workers
             .any_ended(self.elapsed.saturating_sub(2 * self.config.tick), self.elapsed);
         let jobs = &self.state.jobs;
         leader
@@ -80,7 +81,7 @@ impl Replica {
             commands.push(overdue);
         }
         let takes = |worker| {
-            may_assign_to(&leader.heard, worker, elapsed) && leader.failing_workers.of(worker).is_none()
+            may_assign_to(&leader.heard, worker, elapsed) && leader.health.workers.of(worker).is_none()
         };
         leader
             .admission
@@ -135,8 +136,14 @@ impl Replica {
         }
         leader.fleet_ticked = elapsed;
         leader.round_wanted = true;
-        leader.outcomes.tick(state, leader.clock.peek(self.now));
-        let Some(control) = state.control.stored() else {
+        let now = leader.clock.peek(self.now);
+        leader.outcomes.tick(state, now);
+        let (frees, commands) = leader.health.tick(state, now);
+        leader.plan_wanted |= frees;
+        commands.into_iter().for_each(|command| self.duty(command));
+        self.hand_over_if_broken(now);
+        let state = &self.state;
+        let (Some(leader), Some(control)) = (&mut self.leader, state.control.stored()) else {
             return;
         };
         let quarter = leader.arrivals.take_completed(leader.clock.peek(self.now));
@@ -156,7 +163,6 @@ impl Replica {
                 .get(id)
                 .is_some_and(|machine| machine.spare.is_some())
         });
-        let now = leader.clock.peek(self.now);
         let within = control.policy.brakes.join_within;
         let may_end = !only_observes(state) && !leader.is_new(state, self.elapsed);
         let late = state.machines.live().filter(|(_, machine)| {

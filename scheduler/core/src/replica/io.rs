@@ -9,8 +9,8 @@ use bytes::Bytes;
 use crate::cloud::{CloudCall, CloudOutcome, MachineNotice};
 use crate::command::{Plan, TaskResults};
 use crate::event::Event;
-use crate::leader::Cursors;
 use crate::leader::pace::Pace;
+use crate::leader::{Cursors, SelfTest};
 use crate::plan::market::MarketView;
 use crate::plan::observation::Observation;
 use crate::records::table::{Change, Digest};
@@ -63,6 +63,8 @@ pub enum Input {
     },
     /// This server is about to stop: hand leadership to another server, if possible.
     Resign,
+    /// This server or another one has tested its ways out.
+    Tested { server: ReplicaId, test: SelfTest },
     /// New prices and speeds of machines on the market.
     Market(Arc<MarketView>),
     /// The cloud's bill for past hours, as (hours since 1970, millionths of USD).

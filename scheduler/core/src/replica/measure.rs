@@ -68,7 +68,7 @@ impl Replica {
                     continue;
                 }
                 // A sick machine says nothing about its type.
-                if leader.failing_workers.of(id).is_some()
+                if leader.health.workers.of(id).is_some()
                     || leader.health.readers.is_slow(*spec, us.saturating_mul(rate))
                 {
                     continue;

@@ -45,7 +45,15 @@ impl Replica {
             } else {
                 ObserveFor::Assign
             };
-            observe(state, state.now(), policy, look, &coming, &leader.failed, known)
+            observe(
+                state,
+                state.now(),
+                policy,
+                look,
+                &coming,
+                &leader.health.failed,
+                known,
+            )
         } else {
             Observation {
                 at: state.applied(),

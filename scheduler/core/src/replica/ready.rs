@@ -8,6 +8,8 @@ use raft::{ReadState, StateRole, Storage as _};
 use super::members::{ConfStep, content};
 use super::{Origin, Replica, decode_entry, is_continuous};
 use crate::leader::Leader;
+use crate::leader::health::Health;
+use crate::leader::health::servers::Servers;
 use crate::limits::{BUNDLES_OPEN_FOR, BUNDLES_OPEN_MAX, HEARTBEAT_TICKS, STALL_MAX};
 use crate::replica::effects;
 use crate::replica::io::{Output, Persist};
@@ -345,14 +347,9 @@ impl Replica {
         self.forget_stored_addresses();
         self.barrier(term);
         if let Some(leader) = &mut self.leader {
-            let spec_of = |job| self.state.jobs.get(job).map(|(_, job)| job.spec);
             for event in &events {
-                leader
-                    .failing_workers
-                    .record(event, self.elapsed, &leader.failed, spec_of);
-                leader.health.record_attempt(&self.state, event, &leader.failed);
+                leader.health.record(&self.state, event, self.elapsed);
                 leader.outcomes.record(&self.state, event);
-                leader.failed.record(event);
                 leader.record_arrival(event, &self.state);
                 leader.record_done(event, &self.state);
             }
@@ -396,8 +393,8 @@ impl Replica {
         let (elapsed, now, clock) = (self.elapsed, self.now, self.clock());
         if let Some(leader) = &mut self.leader {
             leader.ready = true;
-            leader.health = crate::leader::health::Health::of(&self.state);
-            leader.failed = crate::leader::FailedPhotos::of(&self.state);
+            let servers = Servers::new(self.config.id, self.self_tests.clone(), clock);
+            leader.health = Health::of(&self.state, servers);
             leader.ready_at = elapsed;
             leader.calls.since = self.state.applied();
             leader.calls.found = self.state.now();

@@ -6,6 +6,7 @@ use raft::StateRole;
 
 use super::{Refusals, Replica};
 use crate::leader::WorkerStatus;
+use crate::policy::Mode;
 use crate::records::table::Digest;
 use crate::types::{Index, ReplicaId, Term, Time};
 
@@ -42,6 +43,8 @@ pub struct Status {
     pub refusals: Refusals,
     /// What this server last refused under overload, in words; empty if that was more than a few seconds ago.
     pub sheds: &'static str,
+    /// True if the policy in force buys machines.
+    pub is_buying: bool,
 }
 
 /// What a server is to its cluster at the moment.
@@ -84,11 +87,7 @@ impl Replica {
     pub fn unhealthy_workers(&self) -> impl Iterator<Item = (&str, String)> {
         self.state.workers.iter_live().filter_map(|(id, worker)| {
             let leader = self.leader.as_ref()?;
-            let why = match leader
-                .failing_workers
-                .of(id)
-                .and_then(|failures| failures.worst())
-            {
+            let why = match leader.health.workers.of(id).and_then(|failures| failures.worst()) {
                 Some((spec, count)) => {
                     let name = self.state.specs.get(spec)?.name();
                     format!(
@@ -130,6 +129,11 @@ impl Replica {
             running: sum(|heard| heard.running),
             spooled: sum(|heard| heard.spooled),
             refusals: self.refusals,
+            is_buying: self
+                .state
+                .control
+                .stored()
+                .is_some_and(|control| control.policy.mode == Mode::Act),
             sheds: self.refusals.recent(self.now.mono),
         }
     }

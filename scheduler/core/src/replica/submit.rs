@@ -11,11 +11,12 @@ use crate::leader::admission::{Admission, AdmissionInputs};
 use crate::leader::outlook::Basis;
 use crate::replica::io::Output;
 use crate::reply::{CommandError, Reply, RequestError};
+use crate::state::uploads::names_own_upload;
 use crate::state::visits::TODAY_LABEL;
 use crate::state::visits::VISIT_LABEL;
 use crate::types::{Caller, EnvId, JobId, RequestId, SpecId, TraceId};
 use crate::validate;
-use crate::version::{HEALTH, VISITS};
+use crate::version::{BLAME, HEALTH, VISITS};
 
 impl Replica {
     /// Proposes a new job, or refuses it.
@@ -54,6 +55,7 @@ impl Replica {
             .and_then(|()| match &open.photo {
                 // The server has made the URI of an uploaded file.
                 Some(photo) if photo.file.is_some() => Ok(()),
+                None if self.state.version() >= BLAME && names_own_upload(&open) => Ok(()),
                 // A rep must not read the photos of another visit through her own.
                 _ if is_of_visit && open.photos.iter().any(|uri| uri.starts_with(UploadUri::PREFIX)) => {
                     Err(CommandError::Invalid {

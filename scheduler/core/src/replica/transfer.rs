@@ -1,14 +1,15 @@
-//! Transfer of leadership to another server: on an operator's request, before a graceful stop, or when the leader is to
-//! be removed.
+//! Transfer of leadership to another server: on an operator's request, before a graceful stop, when the leader is to be
+//! removed, or when one of its ways out is broken.
 
 use raft::StateRole;
 
 use super::Replica;
+use crate::leader::SelfTest;
 use crate::limits::TRANSFER_TIMEOUT;
 use crate::replica::{Answer, Output};
 use crate::reply::{CommandError, RequestError};
 use crate::state::cluster::members::Role;
-use crate::types::{ReplicaId, RequestId};
+use crate::types::{ReplicaId, RequestId, Time};
 
 /// A transfer of leadership that is under way.
 pub(super) struct Transfer {
@@ -49,6 +50,34 @@ impl Replica {
     pub(super) fn resign(&mut self) {
         // If no server can take over, this one keeps leading.
         let _ = self.transfer_to(None);
+    }
+
+    pub(super) fn on_self_test(&mut self, server: ReplicaId, test: SelfTest) {
+        if let Some(leader) = &mut self.leader {
+            leader.health.servers.record(server, test.clone());
+        }
+        self.self_tests.insert(server, test);
+    }
+
+    /// Hands leadership to a follower that reaches what this leader does not.
+    pub(super) fn hand_over_if_broken(&mut self, now: Time) {
+        self.self_tests
+            .retain(|server, _| !self.state.was_removed(*server));
+        let alive = Vec::from_iter(
+            self.self_tests
+                .keys()
+                .copied()
+                .filter(|server| self.is_alive(*server)),
+        );
+        let Some(leader) = self.leader.as_mut().filter(|_| self.transfer.is_none()) else {
+            return;
+        };
+        leader.health.servers.retain(&alive);
+        for server in leader.health.servers.successors(now) {
+            if self.transfer_to(Some(server)).is_ok() {
+                return;
+            }
+        }
     }
 
     /// Begins a transfer of leadership to the voter `to`; `None`: to the live voter whose log is the most complete.

@@ -3,13 +3,14 @@
 use super::{Answer, Origin, Output, Replica, WorkerMessage};
 use crate::command::{Command, Join, TaskResults};
 use crate::event::Cause;
+use crate::leader::health::crawls::crawl;
 use crate::limits::*;
 use crate::records::rows::{Row, Rows};
 use crate::reply::CommandError;
 use crate::state::work::workers::SessionState;
 use crate::types::*;
 use crate::validate;
-use crate::version::{COMPRESSION, PUSH};
+use crate::version::{BLAME, COMPRESSION, PUSH};
 
 /// Maximum number of bytes of results in one entry: half of an entry's limit.
 const REPORT_BYTES: usize = ENTRY_BYTES_MAX / 2;
@@ -137,7 +138,7 @@ impl Replica {
                 spooled,
                 spool_full,
                 pace,
-                cursors,
+                mut cursors,
                 at_risk,
             } => {
                 leader.plan_wanted |= !leader.may_assign_to(worker, elapsed);
@@ -145,6 +146,14 @@ impl Replica {
                 // Photos that wait for their source leave room for others.
                 let before = leader.cursors.get(&worker).map(|before| &before.delayed);
                 leader.plan_wanted |= !cursors.delayed.is_empty() && before != Some(&cursors.delayed);
+                cursors.crawl = crawl(&self.state, &cursors, running);
+                if let Some((spec, _)) = cursors.crawl {
+                    leader.health.workers.record_crawl(worker, spec, elapsed);
+                } else if let Some(failures) = leader.health.workers.of(worker).filter(|_| running == 0) {
+                    // Once its first photos have moved, it fetches the next ones. They must move too.
+                    let before = leader.cursors.get(&worker).and_then(|before| before.crawl);
+                    cursors.crawl = before.filter(|(spec, _)| failures.is_paused(*spec, elapsed));
+                }
                 leader.cursors.insert(worker, cursors);
                 leader.heard_from(worker, elapsed, Some((running, spooled)));
                 let heard = leader.heard.get_mut(&worker).expect("just heard");
@@ -207,7 +216,15 @@ impl Replica {
         let mut batch = Vec::new();
         let (mut rows, mut bytes) = (0, 0);
         let version = self.state.version();
-        for report in reports.into_iter().flat_map(|report| sized(report, version)) {
+        for mut report in reports.into_iter().flat_map(|report| sized(report, version)) {
+            let remedy = self.leader.as_mut().and_then(|leader| {
+                let seen = (&self.state, &*leader.market, leader.clock.peek(self.now));
+                leader.health.review(seen, worker, &mut report)
+            });
+            remedy.into_iter().for_each(|command| self.duty(command));
+            if version < BLAME {
+                report = before_blame(report);
+            }
             if batch.is_empty()
                 || (bytes + report.bytes() <= REPORT_BYTES && rows < self.config.limits.entry_results)
             {
@@ -253,6 +270,22 @@ fn sized(mut report: TaskResults, version: u16) -> Vec<TaskResults> {
     rows.map(|(task, row)| single(&report, task, row)).collect()
 }
 
+/// A report as a cluster below version [`BLAME`] knows it. There an excused attempt counts as handed back.
+fn before_blame(report: TaskResults) -> TaskResults {
+    let cause = report.cause.map(|cause| match cause {
+        _ if report.is_excused => Cause::Released,
+        Cause::Store | Cause::Source | Cause::Denied => Cause::Fetch,
+        Cause::Setup | Cause::Memory => Cause::Recogniser,
+        known => known,
+    });
+    TaskResults {
+        cause,
+        is_excused: false,
+        steps: Vec::new(),
+        ..report
+    }
+}
+
 /// The part of a report for one task; a failure if its result is too large.
 fn single(report: &TaskResults, task: u64, row: Row) -> TaskResults {
     let one = |cause, row| TaskResults {
@@ -263,6 +296,8 @@ fn single(report: &TaskResults, task: u64, row: Row) -> TaskResults {
         rows: Rows::one(row),
         version: report.version,
         logs: Vec::from_iter(report.logs.get((task - report.first) as usize).cloned()),
+        is_excused: false,
+        steps: Vec::from_iter(report.steps.get((task - report.first) as usize).copied()),
     };
     let whole = one(report.cause, row);
     match validate::task_results(&whole) {
@@ -297,6 +332,8 @@ mod tests {
             cause: None,
             rows: builder.finish(),
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         };
         assert_eq!(sized(report.clone(), COMPRESSION)[0], report);
@@ -325,6 +362,8 @@ mod tests {
                 cause: None,
                 rows: builder.finish(),
                 logs: Vec::new(),
+                is_excused: false,
+                steps: Vec::new(),
                 version: None,
             }
         };

@@ -6,6 +6,7 @@ pub mod documents;
 pub(crate) mod expiry;
 pub(crate) mod jobs;
 pub(crate) mod keys;
+pub(crate) mod memory;
 pub(crate) mod outcomes;
 pub(crate) mod overdue;
 pub mod past;

@@ -29,6 +29,7 @@ pub fn vitals_reply(vitals: &Vitals) -> v1::VitalsReply {
         stuck: vitals.troubles.iter().any(|trouble| trouble.is_critical),
         alarms: vitals.troubles.iter().map(trouble_alarm).collect(),
         avoided: avoided(&vitals.doubts),
+        notes: vitals.notes.clone(),
         ..v1::VitalsReply::default()
     }
 }

@@ -77,7 +77,14 @@ fn avoided_parts_alarm_nobody_but_explain_late_photos() {
 
 #[test]
 fn only_a_shortage_of_pools_names_the_clouds_error() {
-    let names_error = |why, doubts| explain_shortage(why, &doubts).contains("UnauthorizedOperation");
+    let names_error = |why, doubts| {
+        let control = crate::state::Control {
+            doubts,
+            ..Default::default()
+        };
+        let words = explain_shortage(why, &control);
+        words.contains("UnauthorizedOperation") && words.contains("uploads_may_leave")
+    };
     assert!(names_error(ShortageCause::AllClosed, refusals()));
     assert!(!names_error(ShortageCause::Frozen, refusals()));
 }

@@ -279,6 +279,8 @@ impl Run {
             cause: None::<Cause>,
             rows,
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         };
         self.apply(Command::RecordResults {

@@ -469,6 +469,8 @@ impl History {
                 cause: cause(*fate),
                 rows: self.rows(*fate, u64::from(*fate % 4)),
                 logs: Vec::new(),
+                is_excused: false,
+                steps: Vec::new(),
                 version: None,
             });
         }

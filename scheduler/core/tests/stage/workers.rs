@@ -204,6 +204,8 @@ pub fn report(job: JobId, task: u64, fence: Fence, cause: Option<Cause>, bytes: 
             output: &vec![b'x'; bytes],
         }),
         logs: Vec::new(),
+        is_excused: false,
+        steps: Vec::new(),
         version: None,
     }
 }

@@ -24,6 +24,7 @@ use prices::History;
 mod autoscaling;
 pub mod check;
 mod console;
+mod dry_run;
 mod errors;
 mod inventory;
 mod joining;

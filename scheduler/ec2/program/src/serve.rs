@@ -65,6 +65,7 @@ async fn answer(ec2: &Ec2, body: RequestBody) -> ReplyBody {
         RequestBody::Call(call) => ReplyBody::Done(ec2.call(&call).await),
         RequestBody::Roll { home, call } => ReplyBody::Roll(ec2.roll(&home, &call).await),
         RequestBody::Prices { since } => ReplyBody::Prices(ec2.prices(since).await),
+        RequestBody::DryRun { region } => ReplyBody::DryRun(ec2.dry_run(&region).await),
         RequestBody::Quotas => ReplyBody::Quotas(ec2.read_quotas().await),
         RequestBody::Console { region, machine } => ReplyBody::Console(ec2.console(&region, &machine).await),
         RequestBody::Inventory(images) => ReplyBody::Inventory(ec2.inventory(&images).await),

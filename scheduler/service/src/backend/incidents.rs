@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use rebound_core::limits::DOUBT_WORDS_MAX;
 use rebound_core::reply::CommandError;
 use rebound_core::state::LimitUse;
 
@@ -28,6 +29,7 @@ pub enum Failure {
     FileSweep,
     Overload,
     Provider,
+    RelayedPhoto,
     UploadSweep,
 }
 
@@ -44,6 +46,10 @@ impl Failure {
             Failure::FileStore => ("failed calls of the file store", 10),
             Failure::FileSweep => ("failed sweeps of the file store", 10),
             Failure::Overload => ("calls and connections refused under overload", 100),
+            Failure::RelayedPhoto => (
+                "photos that workers could not get from S3, and that servers passed on",
+                20,
+            ),
             Failure::UploadSweep => ("failed sweeps of uploads", 10),
         }
     }
@@ -56,6 +62,8 @@ pub struct Incidents {
     refusals: BTreeMap<(&'static str, String), (Instant, u64)>,
     /// When each has happened, oldest first.
     failures: BTreeMap<Failure, VecDeque<Instant>>,
+    /// The last error of each, if it has words.
+    errors: BTreeMap<Failure, String>,
 }
 
 impl Incidents {
@@ -63,6 +71,7 @@ impl Incidents {
         Incidents {
             refusals: BTreeMap::new(),
             failures: BTreeMap::new(),
+            errors: BTreeMap::new(),
         }
     }
 
@@ -72,12 +81,15 @@ impl Incidents {
         refusal.map_or(0, |(_, needed)| *needed)
     }
 
-    /// Name and number of the failures that call for an alarm.
-    pub fn failures(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    /// The failures that call for an alarm: their name, and their number with the last error.
+    pub fn failures(&self) -> impl Iterator<Item = (&'static str, String)> {
         self.failures.iter().filter_map(|(failure, all)| {
             let times = all.len() as u64;
             let (name, least) = failure.alarm();
-            (times >= least).then_some((name, times))
+            (times >= least).then(|| match self.errors.get(failure) {
+                Some(error) => (name, format!("{times}, the last: {error}")),
+                None => (name, times.to_string()),
+            })
         })
     }
 
@@ -110,6 +122,18 @@ pub fn recent() -> Incidents {
 /// Notes a failure.
 pub fn failed(failure: Failure) {
     lock().count(failure, Instant::now());
+}
+
+/// Notes the words of a failure, for its alarm.
+pub fn quote(failure: Failure, error: &str) {
+    lock()
+        .errors
+        .insert(failure, error.chars().take(DOUBT_WORDS_MAX).collect());
+}
+
+/// When a failure last happened, if that is remembered.
+pub fn last(failure: Failure) -> Option<Instant> {
+    lock().failures.get(&failure)?.back().copied()
 }
 
 /// Forgets the failures of a step that has succeeded, or is no longer this server's duty.

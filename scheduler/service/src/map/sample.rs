@@ -345,7 +345,7 @@ fn holds(control: &Control) -> Vec<Hold> {
     let brake = (control.brake)
         .map(|(brake, at)| hold("brake", at, format!("a brake is on: {}", describe_brake(&brake))));
     let shortage = control.shortage.map(|(shortage, at)| {
-        let why = explain_shortage(shortage.why, &control.doubts);
+        let why = explain_shortage(shortage.why, control);
         let words = format!("photos will be late, and no machine can be bought for them: {why}");
         hold("shortage", at, words)
     });

@@ -20,7 +20,7 @@ use rebound_pricer::health::ReportedPrice;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::{CallError, Cloud};
 
@@ -31,8 +31,6 @@ mod account;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest wait for any other answer, such as prices, checks and lists of machines: these take many requests.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
-/// Shortest time between two restarts of the helper for new credentials.
-const RENEW_EVERY: Duration = Duration::from_secs(60);
 
 /// Channels to the callers that wait for an answer, by the number of their question; `None` once the helper has ended.
 type Waiters = Arc<Mutex<Option<BTreeMap<u64, oneshot::Sender<ReplyBody>>>>>;
@@ -49,10 +47,6 @@ struct HelperProcess {
     requests: mpsc::UnboundedSender<String>,
     waiting: Waiters,
     next: u64,
-    /// EC2 has refused this process a call for lack of rights.
-    lacks_rights: bool,
-    /// If this process was started for new credentials: when.
-    renewed: Option<Instant>,
     /// The helper process; dropping this value kills it.
     process: Child,
 }
@@ -117,10 +111,6 @@ impl Ec2 {
             if lock(&running.waiting).is_none() {
                 *running = HelperProcess::start(&self.program, &self.setup).map_err(CallError::Unsent)?;
                 tracing::warn!("{PROGRAM} had ended, and was started again");
-            } else if running.should_renew() {
-                *running = HelperProcess::start(&self.program, &self.setup).map_err(CallError::Unsent)?;
-                running.renewed = Some(Instant::now());
-                tracing::info!("started {PROGRAM} again, in case this machine has a new role");
             }
             (running.request(body)?, running.waiting.clone())
         };
@@ -174,17 +164,8 @@ impl HelperProcess {
             requests,
             waiting: waiters,
             next: 0,
-            lacks_rights: false,
-            renewed: None,
             process,
         })
-    }
-
-    /// The SDK keeps a role's credentials for hours, also after the machine has got another role. A new process loads
-    /// the present ones. Calls in progress would lose their outcome, so wait until there are none.
-    fn should_renew(&self) -> bool {
-        let is_idle = lock(&self.waiting).as_ref().is_some_and(BTreeMap::is_empty);
-        self.lacks_rights && is_idle && self.renewed.is_none_or(|at| at.elapsed() >= RENEW_EVERY)
     }
 
     fn request(&mut self, body: RequestBody) -> Result<oneshot::Receiver<ReplyBody>, CallError> {
@@ -243,13 +224,7 @@ impl Cloud for Ec2 {
             _ => LONG_TIMEOUT,
         };
         match self.request(RequestBody::Call(call.clone()), limit).await {
-            Ok(ReplyBody::Done(outcome)) => {
-                if matches!(&outcome, CloudOutcome::Refused { why } if why.starts_with("UnauthorizedOperation"))
-                {
-                    self.running.lock().await.lacks_rights = true;
-                }
-                outcome
-            }
+            Ok(ReplyBody::Done(outcome)) => outcome,
             Ok(_) => CloudOutcome::Unknown,
             Err(CallError::Unsent(why)) => {
                 tracing::warn!(why, "a call of EC2 was not made");
@@ -261,6 +236,14 @@ impl Cloud for Ec2 {
                 tracing::warn!(why, "the outcome of a call to EC2 is unknown");
                 CloudOutcome::Failed { why }
             }
+        }
+    }
+
+    async fn dry_run(&self, region: &str) -> Result<(), String> {
+        let region = region.to_owned();
+        match self.request(RequestBody::DryRun { region }, LONG_TIMEOUT).await {
+            Ok(ReplyBody::DryRun(outcome)) => outcome,
+            other => Err(unanswered(other)),
         }
     }
 

@@ -50,19 +50,6 @@ async fn a_program_that_ends_leaves_the_call_unknown_and_is_started_again() {
 }
 
 #[tokio::test]
-async fn a_program_without_rights_is_started_again_but_not_at_each_call() {
-    let dir = tempfile::tempdir().expect("a folder");
-    // Each process refuses all calls, and names itself.
-    let script = r#"read setup; id=0; while read question; do id=$((id + 1))
-        echo "{\"id\":$id,\"answer\":{\"Done\":{\"Refused\":{\"why\":\"UnauthorizedOperation: $$\"}}}}"; done"#;
-    let ec2 = Ec2::start_program(&program(dir.path(), script), setup()).expect("it starts");
-    let (first, second) = (ec2.call(&ends()).await, ec2.call(&ends()).await);
-    assert!(matches!(second, CloudOutcome::Refused { .. }), "{second:?}");
-    assert_ne!(first, second);
-    assert_eq!(ec2.call(&ends()).await, second);
-}
-
-#[tokio::test]
 async fn a_program_that_is_not_there_is_named() {
     let why = Ec2::start_program(Path::new("/nowhere/rebound-ec2"), setup())
         .err()

@@ -19,8 +19,11 @@ use crate::config::{Config, parse_bucket};
 /// How many requests to S3 are made at once for a list of files.
 const S3_REQUESTS: usize = 32;
 
+/// The object with which servers test the bucket. No file has such a name.
+const TEST_OBJECT: &str = "~test";
+
 /// A place in S3.
-pub(super) struct Bucket {
+pub struct Bucket {
     buckets: Buckets,
     name: String,
     /// Empty, or ends with `/`.
@@ -42,6 +45,23 @@ impl Bucket {
             folder: folder.clone(),
             located: OnceCell::new(),
         })
+    }
+
+    /// Fails if the bucket takes no object.
+    pub async fn test_writes(&self) -> Result<(), String> {
+        let key = format!("{}{TEST_OBJECT}", self.prefix);
+        let written = self
+            .buckets
+            .replace(&self.name, &key, b"servers test the bucket with this object\n")
+            .await;
+        written.map_err(|why| format!("S3: {why}"))
+    }
+
+    /// Fails if the bucket gives no object. One that is missing is an answer too.
+    pub async fn test_reads(&self) -> Result<(), String> {
+        let key = format!("{}{TEST_OBJECT}", self.prefix);
+        let read = self.buckets.download(&self.name, &key).await;
+        read.map(drop).map_err(|why| format!("S3: {why}"))
     }
 
     fn key(&self, name: &Name) -> String {

@@ -1,4 +1,5 @@
-//! What servers tell each other of themselves: alarms, the verdict, and digests of the settings that must be equal.
+//! What servers tell each other of themselves: alarms, the verdict, the test of their ways out, and digests of the
+//! settings that must be equal.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,10 +33,12 @@ impl Conditions {
         self.current().insert(server, (Instant::now(), condition));
     }
 
-    /// Replaces this server's own condition, but keeps its verdict.
+    /// Replaces this server's own condition, but keeps its verdict and its test.
     pub fn renew(&self, own: ReplicaId, mut condition: v1::ServerCondition) {
         let mut all = self.current();
-        condition.verdict = all.remove(&own).and_then(|(_, last)| last.verdict);
+        if let Some((_, last)) = all.remove(&own) {
+            (condition.verdict, condition.self_test) = (last.verdict, last.self_test);
+        }
         all.insert(own, (Instant::now(), condition));
     }
 
@@ -44,6 +47,24 @@ impl Conditions {
         if let Some((_, condition)) = self.current().get_mut(&own) {
             condition.verdict = verdict;
         }
+    }
+
+    /// Replaces the test in this server's own condition.
+    pub fn set_self_test(&self, own: ReplicaId, test: v1::SelfTest) {
+        let mut all = self.current();
+        let (_, condition) = all
+            .entry(own)
+            .or_insert_with(|| (Instant::now(), Default::default()));
+        condition.self_test = Some(test);
+    }
+
+    /// What the servers have found of their ways out.
+    pub fn self_tests(&self) -> BTreeMap<ReplicaId, v1::SelfTest> {
+        let all = self.current();
+        let tests = all
+            .iter()
+            .filter_map(|(server, (_, condition))| Some((*server, condition.self_test.clone()?)));
+        tests.collect()
     }
 
     /// A server's verdict on the cluster. Only a leader has one.
@@ -119,7 +140,7 @@ mod tests {
                 v1::ServerCondition {
                     settings,
                     alarms,
-                    verdict: None,
+                    ..Default::default()
                 },
             );
             Vec::from_iter(conditions.alarms().into_iter().map(|one| one.text))

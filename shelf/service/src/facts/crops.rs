@@ -131,7 +131,7 @@ impl Facts {
         let all = self.documents.read(environment, GetVisitPhotos { visit }).await?;
         let Some(file) = all
             .iter()
-            .find(|one| one.photo.job.0 == job)
+            .find(|one| one.photo.reader().0 == job)
             .and_then(|one| one.photo.file())
         else {
             return Ok(None);

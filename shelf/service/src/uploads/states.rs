@@ -52,7 +52,7 @@ pub(super) async fn of(
             None => State::Archived,
             Some(TaskState::Waiting) => State::Waiting,
             Some(TaskState::Assigned) => State::Reading,
-            Some(_) => match verdict(service, environment, one.photo.job, view.catalogue()).await? {
+            Some(_) => match verdict(service, environment, one.photo.reader(), view.catalogue()).await? {
                 Ok(all) => {
                     let shows = SceneKind::named(&scene(view, &one.photo.sent.id)).unwrap_or_default();
                     faults.extend(all.into_iter().filter(|fault| shows.minds(*fault)));
@@ -79,7 +79,7 @@ pub(super) async fn of(
         photos.push(v1::VisitPhoto {
             id: one.photo.sent.id.clone(),
             state: state.into(),
-            job: one.photo.job.0,
+            job: one.photo.reader().0,
             added_at_us: one.photo.added.0,
             bytes: one.photo.file().map_or(0, |file| file.id.bytes.into()),
             expires_at_us: one.expires.map_or(0, |at| at.0),

@@ -1,8 +1,10 @@
 //! Checks invariant O1: no server proposes a command that is newer than the version at which the cluster runs.
 
 use rebound_core::command::{
-    AheadReason, Buy, Capped, Command, Entry, NotChosen, ReleaseGrounds, Scale, ShortageCause,
+    AheadReason, Buy, Capped, Command, Entry, NotChosen, ReleaseGrounds, Scale, ShortageCause, TaskResults,
 };
+use rebound_core::event::Cause;
+use rebound_core::state::Fault;
 use rebound_core::state::access::{Purpose, Role};
 use rebound_core::state::recognisers::RecogniserCommand;
 use rebound_core::state::visits::VisitCommand;
@@ -29,7 +31,13 @@ fn is_for_real_work(scale: &Scale) -> bool {
 /// The cluster version that introduced a command. The core has a list of its own; this one is separate, so that a
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
+    let is_of_blame = |run: &TaskResults| {
+        run.is_excused || !run.steps.is_empty() || run.cause.is_some_and(|cause| cause > Cause::Dropped)
+    };
     match command {
+        Command::SetMemory(_) => 18,
+        Command::RecordResults { results, .. } if results.iter().any(is_of_blame) => 18,
+        Command::Health(doubts) if doubts.0.values().any(|doubt| doubt.fault == Fault::Taken) => 18,
         Command::Recogniser(one) if matches!(&**one, RecogniserCommand::Push(new) if new.photo_us > 0) => 17,
         Command::WorkerJoined(join) if join.platform.is_some_and(|platform| platform.disk_mib > 0) => 17,
         Command::Measured(speeds) if speeds.iter().any(|(name, ..)| name.contains('@')) => 17,

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use rebound_core::cloud::CloudCall;
-use rebound_core::types::Pool;
+use rebound_core::types::{Market, Pool};
 use rebound_pricer::throughput::family;
 use rebound_sim::rng::Rng;
 
@@ -26,9 +26,57 @@ pub enum Scope {
     StartCall,
     StopCall,
     TerminateCall,
-    /// The whole cloud. It is repaired after two hours.
+    /// The whole cloud.
     All,
+    /// One way out of the server that leads at the break.
+    Leader(Way),
+    /// The same way out of all servers.
+    Servers(Way),
+    /// The file store, for servers and workers.
+    Store,
+    /// The bucket that has the photos.
+    Bucket,
+    /// The files of a pushed version.
+    Version,
+    /// The gallery that the photos need.
+    Gallery,
+    /// Each process of the recogniser.
+    Process,
 }
+
+/// A way out of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// Its credentials or its network for EC2.
+    Cloud,
+    /// Those for the file store.
+    Store,
+    Disk,
+    Queue,
+}
+
+/// The parts beside the cloud's that a photo needs, each with what may be wrong with it.
+pub const NEEDS: [(Scope, &[Symptom]); 16] = {
+    use Symptom::*;
+    [
+        (Scope::Leader(Way::Cloud), &[Refuses, Hangs]),
+        (Scope::Leader(Way::Store), &[Refuses, Hangs]),
+        (Scope::Leader(Way::Disk), &[Refuses]),
+        (Scope::Leader(Way::Queue), &[Refuses, Hangs]),
+        (Scope::Servers(Way::Disk), &[Refuses]),
+        (Scope::Servers(Way::Queue), &[Refuses, Hangs]),
+        (Scope::Store, &[Refuses, Hangs, Trickles]),
+        (Scope::Bucket, &[Refuses, Hangs, Trickles]),
+        (Scope::Version, &[Refuses, Hangs, Trickles]),
+        (Scope::Gallery, &[Refuses, Hangs]),
+        (Scope::Process, &[Leaks, Wears]),
+        (Scope::Process, &[Outgrows]),
+        (Scope::Market, &[Taken]),
+        (Scope::Machine, &[Trickles]),
+        (Scope::Machine, &[Cut, Unready]),
+        (Scope::Zone, &[Trickles, Cut, Unready, Taken]),
+    ]
+};
 
 /// What is wrong with a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +99,20 @@ pub enum Symptom {
     Freezes,
     /// Photos take ten times as long.
     Crawls,
+    /// Spot machines are taken back while they boot.
+    Taken,
+    /// A download takes twenty minutes.
+    Trickles,
+    /// The photos' source cannot be reached from there.
+    Cut,
+    /// The recogniser cannot be set up there.
+    Unready,
+    /// A process runs out of memory after some photos.
+    Leaks,
+    /// A process fails every photo after some photos.
+    Wears,
+    /// A process needs more memory than its job says.
+    Outgrows,
 }
 
 /// One part that is broken.
@@ -93,14 +155,16 @@ impl Breakage {
             Scope::Market => &ALL[..3],
             Scope::Generation => &ALL[2..8],
             Scope::All => &ALL[..5],
-            Scope::ListCall | Scope::StartCall | Scope::StopCall | Scope::TerminateCall => &ALL[1..3],
+            _ => &ALL[1..3],
         };
+        let of_cloud = (scope, *rng.pick(symptoms).expect("not empty"));
+        let (scope, symptom) = case.need.unwrap_or(of_cloud);
         let mut all = vec![Breakage {
             scope,
-            symptom: *rng.pick(symptoms).expect("not empty"),
+            symptom,
             pool: favourite.clone(),
         }];
-        if scope != Scope::All && rng.chance(200_000) {
+        if !all[0].stops_all() && rng.chance(200_000) {
             let pools: Vec<&Pool> = case.prices.keys().collect();
             all.push(Breakage {
                 scope: *rng
@@ -114,12 +178,19 @@ impl Breakage {
         all
     }
 
+    /// True if no photo can be read until the part is repaired, after two hours.
+    pub fn stops_all(&self) -> bool {
+        use Scope::*;
+        matches!(self.scope, All | Servers(_) | Store | Bucket | Version | Gallery)
+    }
+
     /// True if all of this pool is broken.
     pub fn covers(&self, pool: &Pool) -> bool {
         match self.scope {
             Scope::Pool => *pool == self.pool,
             Scope::Family => family(&pool.instance_type) == family(&self.pool.instance_type),
             Scope::Zone => pool.zone_id == self.pool.zone_id,
+            Scope::Market if self.symptom == Symptom::Taken => pool.market == Market::Spot,
             Scope::Market => pool.market == self.pool.market,
             Scope::Region => pool.region == self.pool.region,
             scope => scope == Scope::All,
@@ -146,6 +217,11 @@ impl Breakage {
             (self.scope, self.symptom),
             (Scope::ListCall | Scope::StopCall | Scope::TerminateCall, _) | (Scope::Region, Symptom::Hangs)
         )
+    }
+
+    /// True if `check` must name the part although all photos are read.
+    pub fn stays_named(&self) -> bool {
+        self.needs_person() || matches!(self.scope, Scope::Leader(_))
     }
 
     /// The kind of part and its symptom.

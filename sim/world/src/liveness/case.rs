@@ -11,6 +11,7 @@ use rebound_pricer::throughput::family;
 use rebound_sim::play::RECOGNISER;
 use rebound_sim::rng::Rng;
 
+use super::breakage::{NEEDS, Scope, Symptom};
 use crate::faults::features::MINUTE;
 
 /// Regions, each with the beginning of its zones' ids.
@@ -23,6 +24,11 @@ pub const DEADLINE: u64 = rebound_core::limits::VISIT_DEADLINE;
 pub const PHOTO_TIMEOUT: u64 = MINUTE;
 /// When the first visit comes that meets the broken parts, in µs.
 pub const FIRST_HIT: u64 = 7 * MINUTE;
+
+/// The recogniser that workers have, if photos are fetched for it.
+const READER: &str = "reader";
+/// The recogniser that an engineer pushes.
+pub const PUSHED: &str = "mine";
 
 /// Photos that arrive together.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +65,16 @@ pub struct Case {
     pub breaks_at: u64,
     /// When the leader ends, in the run with broken parts. One of three servers never comes back.
     pub leader_ends_at: Option<u64>,
+    /// What will break, if it is one of [`NEEDS`].
+    pub need: Option<(Scope, Symptom)>,
+    /// The recogniser that workers have.
+    pub offered: &'static str,
+    /// The one that reads the photos.
+    pub recogniser: &'static str,
+    /// How many photos a process reads before it leaks or wears out.
+    pub lifetime: u64,
+    /// The MiB that a process needs if it outgrows its job's.
+    pub memory_mib: u32,
 }
 
 impl Case {
@@ -66,7 +82,13 @@ impl Case {
         let rng = &mut Rng::new(seed).branch("liveness");
         let (regions, families) = (rng.within(1, 2) as usize, &FAMILIES[..rng.within(4, 7) as usize]);
         let photo = rng.within(1_000, 3_000) * MILLISECOND;
-        let is_new = rng.chance(300_000);
+        let needs = &mut Rng::new(seed).branch("needs");
+        let (scope, symptoms) = *needs.pick(&NEEDS).expect("not empty");
+        let symptom = *needs.pick(symptoms).expect("not empty");
+        let need = needs.chance(500_000).then_some((scope, symptom));
+        let is_pushed = need.is_some() && (scope == Scope::Version || needs.chance(500_000));
+        // Whoever pushes watches the first trial, and pushes again if it fails.
+        let is_new = rng.chance(300_000) && !is_pushed;
         let times = [MINUTE, FIRST_HIT, 19 * MINUTE, 27 * MINUTE];
         let visit = |at| Burst {
             at,
@@ -83,9 +105,17 @@ impl Case {
                 has_bad_photo: false,
             });
         }
-        let (policy, options) = policy(&mut rng.branch("policy"));
+        let offered = need.map_or(RECOGNISER, |_| READER);
+        let (mut policy, options) = policy(&mut rng.branch("policy"), offered);
+        policy.on_demand |= need.is_some() && symptom == Symptom::Taken;
+        let needs_three = matches!(need, Some((Scope::Leader(_) | Scope::Servers(_), _)));
         Case {
-            servers: if rng.chance(200_000) { 3 } else { 1 },
+            need,
+            offered,
+            recogniser: if is_pushed { PUSHED } else { offered },
+            lifetime: needs.within(1, 8),
+            memory_mib: needs.within(2_200, 6_000) as u32,
+            servers: if rng.chance(200_000) || needs_three { 3 } else { 1 },
             regions,
             prices: prices(rng, regions, families),
             photo: families
@@ -149,7 +179,7 @@ fn prices(rng: &mut Rng, regions: usize, families: &[&str]) -> BTreeMap<Pool, Mi
 }
 
 /// The policy that the module for AWS has operators apply. Two seeds in three change some of its options.
-fn policy(rng: &mut Rng) -> (BuyingPolicy, Vec<&'static str>) {
+fn policy(rng: &mut Rng, recogniser: &str) -> (BuyingPolicy, Vec<&'static str>) {
     let mut policy = BuyingPolicy {
         mode: Mode::Act,
         ..BuyingPolicy::default()
@@ -249,6 +279,15 @@ fn policy(rng: &mut Rng) -> (BuyingPolicy, Vec<&'static str>) {
             ..EnvRule::default()
         });
     });
+    let spares = policy.spares.iter_mut().map(|spares| &mut spares.recogniser);
+    for name in spares.chain(
+        policy
+            .schedules
+            .iter_mut()
+            .map(|schedule| &mut schedule.recogniser),
+    ) {
+        *name = recogniser.into();
+    }
     (policy, options)
 }
 
@@ -256,12 +295,13 @@ impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} servers, {} regions, {} pools, boots of {} s; options: {:?}; photos:",
+            "{} servers, {} regions, {} pools, boots of {} s; options: {:?}; photos for {}:",
             self.servers,
             self.regions,
             self.prices.len(),
             self.usual_boot() / SECOND,
-            self.options
+            self.options,
+            self.recogniser
         )?;
         for burst in &self.bursts {
             let bad = if burst.has_bad_photo { " (one is bad)" } else { "" };

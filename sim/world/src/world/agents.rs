@@ -1,7 +1,7 @@
 //! Agents: carries out what their state machines (`rebound_agent::machine::Machine`) ask for, with simulated work and
 //! spools.
 
-use rebound_agent::machine::{Action, AttemptNotes, Input as AgentInput, NOOP};
+use rebound_agent::machine::{Action, AttemptNotes, Input as AgentInput};
 use rebound_core::limits::WORKER_LEASE;
 use rebound_core::types::*;
 
@@ -63,21 +63,30 @@ impl World {
         match action {
             Action::Send(message) => self.agent_sends(agent, message),
             Action::Fetch { task, .. } => {
-                let took = self.agents[agent].fetch();
-                let input = Box::new(AgentInput::Fetched {
-                    task,
-                    outcome: Ok(()),
-                });
-                self.schedule_after(took, SimEvent::Worked { agent, epoch, input });
+                let inputs = match &mut self.liveness {
+                    Some(run) => run.fetch(self.now, &self.agents[agent].name, task),
+                    None => vec![(
+                        self.agents[agent].fetch(),
+                        AgentInput::Fetched {
+                            task,
+                            outcome: Ok(()),
+                        },
+                    )],
+                };
+                for (after, input) in inputs {
+                    let input = Box::new(input);
+                    self.schedule_after(after, SimEvent::Worked { agent, epoch, input });
+                }
             }
             Action::Start {
                 task,
                 spec,
                 uri,
                 alone,
+                slot,
                 ..
             } => {
-                assert!(spec.recogniser == NOOP || !spec.version.is_empty());
+                assert!(spec.recogniser == self.agents[agent].recogniser || !spec.version.is_empty());
                 if alone {
                     self.check_suspect_start(agent, (task.job, task.task));
                 }
@@ -89,7 +98,7 @@ impl World {
                 };
                 let poison = self.faults.ppm(FaultKind::Poison);
                 let (took, outcome) = match &mut self.liveness {
-                    Some(run) => run.recognise(self.now, &self.agents[agent].name, &uri),
+                    Some(run) => run.recognise(self.now, &self.agents[agent].name, slot, &spec, &uri),
                     None => self.agents[agent].recognise(&uri, poison, times),
                 };
                 if outcome.is_err() {
@@ -102,6 +111,7 @@ impl World {
                 let notes = AttemptNotes {
                     version: spec.version.first_chunk().copied(),
                     log: outcome.as_ref().err().map_or("", |_| "Traceback").into(),
+                    ..AttemptNotes::default()
                 };
                 self.schedule_after(
                     took,

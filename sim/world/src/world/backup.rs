@@ -72,6 +72,8 @@ impl Restored {
             cause: None,
             rows: rows.finish(),
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         };
         let worker = run.worker;

@@ -10,12 +10,12 @@ use rebound_core::limits::PRIORITY_DEFAULT;
 use rebound_core::query::GenerationsView;
 use rebound_core::replica::Request;
 use rebound_core::state::generations::{GenerationCommand, GenerationKind, Sources};
+use rebound_core::state::recognisers::{ALL, NewVersion, RecogniserCommand};
 use rebound_core::state::rolls::RollCommand;
 use rebound_core::state::visits::VISIT_LABEL;
 use rebound_core::types::*;
 use rebound_core::write::Write as _;
 use rebound_ec2::roll::workers::{judge, retire};
-use rebound_sim::play::RECOGNISER;
 use rebound_sim::rng::Rng;
 
 use super::{Outcome, SimEvent, World};
@@ -23,22 +23,26 @@ use crate::disk::Loss;
 use crate::faults::features::MINUTE;
 use crate::faults::{FaultKind, Faults};
 use crate::liveness::Record;
-use crate::liveness::breakage::{Breakage, Scope};
-use crate::liveness::case::{Burst, Case, DEADLINE};
+use crate::liveness::breakage::{Breakage, Scope, Symptom, Way};
+use crate::liveness::case::{Burst, Case, DEADLINE, PUSHED};
 
 mod checks;
 mod cloud;
+mod photos;
+mod servers;
 
 use cloud::BrokenCloud;
 
 /// The pause between two looks at the cluster, in µs.
 const WATCH_EVERY: u64 = 2 * SECOND;
-/// When a cloud in which all is broken is repaired, in µs.
+/// When a part that stops all photos is repaired, in µs.
 const REPAIRED_AT: u64 = 120 * MINUTE;
 /// The URI of a photo that crashes every recogniser.
 const BAD_PHOTO: &str = "file:///bad";
 /// The generation of the new image. The servers' files and their record come before it.
 const NEW_GENERATION: u32 = 3;
+/// The id of the pushed version.
+const VERSION: [u8; 32] = [7; 32];
 
 /// An event of the liveness mode. A call has its server, that server's epoch, and its id.
 #[derive(Debug)]
@@ -66,7 +70,13 @@ pub(crate) struct Liveness {
     broken: Vec<Breakage>,
     cloud: BrokenCloud,
     progress: Vec<Progress>,
-
+    processes: BTreeMap<InstanceId, photos::Processes>,
+    /// The server of [`Scope::Leader`].
+    sick_server: Option<u64>,
+    /// The servers that have led, in their order.
+    leaders: Vec<u64>,
+    /// When the servers next test their ways out, in µs.
+    next_test: u64,
     /// The last log index whose events were counted.
     counted: Index,
     /// When a photo last ended, in µs.
@@ -89,7 +99,10 @@ impl World {
             progress: vec![Progress::default(); case.bursts.len()],
             case: case.clone(),
             broken,
-
+            processes: BTreeMap::new(),
+            sick_server: None,
+            leaders: Vec::new(),
+            next_test: 0,
             counted: 0,
             ended_at: 0,
             record: Record::default(),
@@ -141,6 +154,7 @@ impl World {
         match step {
             Step::Watch => {
                 self.send_market();
+                self.test_servers();
                 for request in self.due_requests() {
                     self.operator_request(request);
                 }
@@ -193,6 +207,16 @@ impl World {
                 Request::command(Command::SetPolicy { policy, check: None }).expect("a client's command"),
             ];
         };
+        if run.case.recogniser == PUSHED && state.recognisers.get(&VERSION).is_none() {
+            let new = NewVersion {
+                id: VERSION,
+                name: PUSHED.into(),
+                environment: ALL.into(),
+                bytes: 50 << 20,
+                ..NewVersion::default()
+            };
+            return vec![RecogniserCommand::Push(new).into_request()];
+        }
         let kind = match view.generations.len() {
             0 => Some(GenerationKind::Configuration),
             1 if run.has(Scope::Generation) && self.now >= run.case.breaks_at => Some(GenerationKind::Image),
@@ -209,7 +233,12 @@ impl World {
         let roll = add.or_else(|| judge(&view)).or_else(|| retire(&view));
         let due = run.case.bursts.iter().enumerate();
         let due = due.filter(|(number, burst)| burst.at <= self.now && !run.progress[*number].is_accepted);
-        let jobs = due.map(|(number, burst)| job(number, burst));
+        let is_open = self
+            .leader()
+            .is_some_and(|leader| run.takes_photos(self.now, leader));
+        let jobs = due
+            .filter(|_| is_open)
+            .map(|(number, burst)| job(number, burst, run.case.recogniser));
         jobs.chain(roll.map(RollCommand::into_request)).collect()
     }
 
@@ -259,7 +288,7 @@ impl World {
     }
 }
 
-fn job(number: usize, burst: &Burst) -> Request {
+fn job(number: usize, burst: &Burst, recogniser: &str) -> Request {
     let uri = |task| {
         if task == 0 && burst.has_bad_photo {
             BAD_PHOTO
@@ -286,7 +315,7 @@ fn job(number: usize, burst: &Burst) -> Request {
         },
         inherit,
         spec: Spec {
-            recogniser: RECOGNISER.into(),
+            recogniser: recogniser.into(),
             ..Spec::default()
         },
         photos: (0..burst.photos).map(uri).collect(),

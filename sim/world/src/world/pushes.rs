@@ -120,7 +120,7 @@ impl World {
     pub(super) fn version_outcome(&self, spec: &v1::Spec) -> Option<Result<Vec<u8>, Failure>> {
         let is_out = !self.calm && self.now % PERIOD > PERIOD / 2;
         let failure = Err(Failure::new(v1::Cause::Recogniser, "ImportError"));
-        match *spec.version.first()? {
+        match *spec.version.first().filter(|_| self.liveness.is_none())? {
             NEVER_WORKS => Some(failure),
             COMES_AND_GOES if is_out => Some(failure),
             ONLY_ITS_SAMPLE if !self.calm && !spec.trial => Some(failure),

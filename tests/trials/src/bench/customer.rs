@@ -295,6 +295,8 @@ impl Log {
             cause: None,
             rows,
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         }];
         self.apply(Command::RecordResults { worker, results }).map(drop)

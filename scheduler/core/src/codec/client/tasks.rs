@@ -1,14 +1,17 @@
 //! Messages about single tasks: their results, attempts and logs.
 
 use bytes::Bytes;
+use rebound_proto::agent::{STEPS, Steps};
 use rebound_proto::v1;
 
 use super::time_out;
 use crate::codec::cause_out;
 use crate::event::Cause;
+use crate::leader::Awaited;
 use crate::query::TaskView;
 use crate::records::rows::StoredOutput;
 use crate::records::{AttemptRecord, LogRecord, ResultRecord};
+use crate::types::{MILLISECOND, Time, WorkerId};
 
 /// The protobuf message of a task's final result. Its output stays compressed only for a caller that accepts that.
 pub fn result(task: u64, uri: String, record: ResultRecord, accepts_compressed: bool) -> v1::TaskResult {
@@ -45,6 +48,7 @@ pub fn task(
     record: Option<ResultRecord>,
     attempts: Vec<AttemptRecord>,
 ) -> v1::TaskReply {
+    let timeline = timeline(view, record.as_ref(), &attempts);
     let attempts = attempts.into_iter().map(|attempt| v1::Attempt {
         given: attempt.fence.0,
         worker: attempt.worker.0,
@@ -70,7 +74,66 @@ pub fn task(
         attempts_made: attempts.collect(),
         deaths: view.deaths + died,
         logs: Vec::new(),
+        timeline,
     }
+}
+
+/// What has happened to a photo, the oldest first.
+fn timeline(view: &TaskView, result: Option<&ResultRecord>, attempts: &[AttemptRecord]) -> Vec<v1::TaskStep> {
+    const NAMES: [&str; STEPS] = ["assigned", "fetching", "fetched", "loading", "reading"];
+    let step = |at: Time, name: &str, worker: WorkerId| v1::TaskStep {
+        at_us: at.0,
+        step: name.to_owned(),
+        worker: worker.0,
+        ..Default::default()
+    };
+    let steps = |end: Time, steps: Steps, worker| {
+        let reached = NAMES.into_iter().zip(steps).filter(|(_, ms)| *ms > 0);
+        reached.map(move |(name, ms)| {
+            step(
+                Time(end.0.saturating_sub(u64::from(ms) * MILLISECOND)),
+                name,
+                worker,
+            )
+        })
+    };
+    let failure = |cause, message: &[u8], step| v1::TaskStep {
+        cause: cause_out(Some(cause)).into(),
+        detail: String::from_utf8_lossy(message).into_owned(),
+        ..step
+    };
+    let mut all = vec![step(view.arrived, "waiting", WorkerId(0))];
+    for attempt in attempts {
+        all.extend(steps(attempt.at, attempt.steps, attempt.worker));
+        all.push(failure(
+            attempt.cause,
+            &attempt.message,
+            step(attempt.at, "ended", attempt.worker),
+        ));
+    }
+    if let Some(result) = result {
+        let end = |name| step(result.recorded, name, result.worker);
+        all.extend(steps(result.recorded, result.steps, result.worker));
+        all.push(match result.cause {
+            None => end("succeeded"),
+            Some(cause) => failure(cause, &result.output.plain(), end("failed")),
+        });
+    } else if let Some((_, worker)) = view.assignment {
+        match view.underway {
+            Some((now, photo)) => {
+                all.extend(steps(now, photo.steps, worker));
+                if let Some(last) = all.last_mut().filter(|last| last.step == "fetching") {
+                    last.detail = match photo.awaited {
+                        Awaited::Photo => "the photo".to_owned(),
+                        Awaited::Version(percent) => format!("its version, {percent} %"),
+                        Awaited::Gallery => "its gallery".to_owned(),
+                    };
+                }
+            }
+            None => all.push(step(Time(0), "assigned", worker)),
+        }
+    }
+    all
 }
 
 /// The protobuf message of an attempt's log.

@@ -5,8 +5,7 @@
 //! [`TRIES_MAX`] machines in a row do no better, the photos are at fault, and nobody is distrusted for them any more.
 
 use super::*;
-use crate::event::{Event, Fact};
-use crate::leader::failing_workers::{FailedPhotos, may_be_worker_fault};
+use crate::event::Fact;
 use crate::state::SessionState;
 use crate::state::work::workers::Worker;
 use crate::types::{JobId, WorkerId};
@@ -23,6 +22,8 @@ const MEASURED_AFTER: u64 = 3;
 const CONDEMNED_AFTER: u64 = 30 * SECOND;
 /// A photo waits at most this many µs for another machine. Tries are forgotten after as long without a failure.
 const PATIENCE: u64 = 10 * MINUTE;
+/// Where all downloads crawl, the next one shows within this many µs.
+const CRAWLS_AGAIN_WITHIN: u64 = 2 * MINUTE;
 
 /// Who may try the failed photos of one spec again, while the cluster can buy another machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,6 +62,8 @@ struct SpecHealth {
     troubled: Time,
     /// Since when a failed photo has had no worker that may take it.
     stranded: Option<Time>,
+    /// When a download last crawled, as long as that may be so on every machine.
+    crawled: Option<Time>,
 }
 
 impl SpecHealth {
@@ -95,8 +98,8 @@ pub(crate) struct Readers {
 }
 
 impl Health {
-    /// Notes the outcome of an attempt. `before`: the photos that had failed before this event.
-    pub fn record_attempt(&mut self, state: &State, event: &Event, before: &FailedPhotos) {
+    /// Notes the outcome of an attempt, before [`Health::failed`] knows of it.
+    pub(super) fn record_attempt(&mut self, state: &State, event: &Event) {
         let (worker, tasks, cause) = match event.fact {
             Fact::Recorded {
                 worker,
@@ -105,7 +108,10 @@ impl Health {
                 cause,
                 ..
             } => (worker, Some((first, count)), cause),
-            Fact::Requeued { worker, cause, .. } => (worker, None, Some(cause)),
+            // An excused photo never fails for good, so its second failure must speak for the first machine.
+            Fact::Requeued {
+                worker, task, cause, ..
+            } => (worker, cause.is_excusable().then_some((task, 1)), Some(cause)),
             _ => return,
         };
         let Some((id, (_, job))) = event.job.and_then(|id| Some((id, state.jobs.get(id)?))) else {
@@ -116,7 +122,7 @@ impl Health {
             return;
         };
         let failed_elsewhere = tasks.is_some_and(|(first, count)| {
-            before
+            self.failed
                 .of_tasks(id, first, count)
                 .flatten()
                 .any(|other| *other != worker)
@@ -161,18 +167,29 @@ impl Readers {
         self.specs.get(&spec).is_some_and(|health| health.is_slow(took))
     }
 
-    pub(super) fn judge(&mut self, round: Round, leader: &Leader, clock_rate: u64, doubts: &mut Doubts) {
-        let state = round.state;
+    /// `None` unless the downloads of a spec crawl. Otherwise for how many of its photos machines may be bought.
+    pub fn worth_buying_for(&self, spec: SpecId) -> Option<u64> {
+        // One other machine shows whether the machines are at fault, or what they download from.
+        let health = self.specs.get(&spec).filter(|health| health.crawled.is_some())?;
+        Some((health.tries < TRIES_MAX).into())
+    }
+
+    pub(super) fn judge(&mut self, round: Round, evidence: Evidence, doubts: &mut Doubts) {
+        let (state, leader, clock_rate) = (round.state, evidence.leader, evidence.clock_rate);
         self.specs.retain(|spec, _| state.specs.get(*spec).is_some());
         self.read
             .retain(|worker, _| state.workers.live(*worker).is_some());
         self.condemned
             .retain(|worker| state.workers.live(*worker).is_some());
         self.read_well.clone_from(&self.read);
-        self.read_well.retain(|worker, _| {
-            leader.failing_workers.of(*worker).is_none() && !self.condemned.contains(worker)
-        });
+        self.read_well
+            .retain(|worker, _| evidence.workers.of(*worker).is_none() && !self.condemned.contains(worker));
         self.trust.clear();
+        for health in self.specs.values_mut() {
+            health
+                .crawled
+                .take_if(|at| round.since(*at) > CRAWLS_AGAIN_WITHIN);
+        }
         let before = self.distrusted.clone();
         // Only active workers are judged anew. One that drains stays distrusted, or its times would count as the
         // photos'.
@@ -180,7 +197,7 @@ impl Readers {
             let worker = state.workers.live(*worker);
             worker.is_some_and(|worker| worker.state != SessionState::Active)
         });
-        let failed = leader.failed.samples(state);
+        let failed = evidence.failed.samples(state);
         let specs: BTreeSet<SpecId> = state
             .jobs
             .unended_specs()
@@ -201,12 +218,11 @@ impl Readers {
                         .speeds_for(state.market_name(spec), Some(&spec.resources))
                 })
                 .is_some_and(|pools| !pools.is_empty());
-            if can_buy && state.control.may_buy() {
+            if can_buy && state.control.may_buy() && !evidence.failed.blockages.waits_for_store(spec) {
                 let failed = failed.get(&spec).map_or(&[][..], Vec::as_slice);
                 let case = Case {
                     round,
-                    leader,
-                    clock_rate,
+                    evidence,
                     spec,
                     workers: &workers,
                     failed,
@@ -240,6 +256,12 @@ impl Readers {
     ) {
         let (round, spec, state) = (case.round, case.spec, case.round.state);
         let health = self.specs.entry(spec).or_default();
+        let reads = |(id, _): &(WorkerId, &Worker)| self.read.contains_key(id) && !case.waits(*id);
+        if health.tries < TRIES_MAX && case.workers.iter().any(reads) {
+            health.crawled = None;
+        } else if case.workers.iter().any(|(id, _)| case.waits(*id)) {
+            (health.crawled, health.troubled) = (Some(round.now), round.now);
+        }
         if round.since(health.troubled) > PATIENCE {
             (health.tries, health.tried) = Default::default();
         }
@@ -299,6 +321,8 @@ impl Readers {
                 Fault::Fails => {
                     case.streak(id).1 > 0 && (worker.succeeded == 0 || round.since(since) > CONDEMNED_AFTER)
                 }
+                // Nothing is bought for the photos of a machine that is about to end.
+                _ if case.waits(id) && state.runs.held_by(id) > 0 => false,
                 _ => case.workers.iter().any(does_better),
             };
             if is_proven && self.condemned.insert(id) {
@@ -338,7 +362,7 @@ impl Readers {
             !soon
                 .0
                 .keys()
-                .any(|id| soon.allows(state, *id, *photo, case.leader.failed.on(photo.0, photo.1)))
+                .any(|id| soon.allows(state, *id, *photo, case.evidence.failed.on(photo.0, photo.1)))
         };
         health.stranded = case
             .failed
@@ -351,11 +375,19 @@ impl Readers {
     }
 }
 
+/// What the leader has heard of workers and photos.
+#[derive(Clone, Copy)]
+pub(super) struct Evidence<'a> {
+    pub leader: &'a Leader,
+    pub clock_rate: u64,
+    pub workers: &'a FailingWorkers,
+    pub failed: &'a FailedPhotos,
+}
+
 /// The evidence about one spec.
 struct Case<'a> {
     round: Round<'a>,
-    leader: &'a Leader,
-    clock_rate: u64,
+    evidence: Evidence<'a>,
     spec: SpecId,
     /// All workers that take photos.
     workers: &'a [(WorkerId, &'a Worker)],
@@ -366,16 +398,22 @@ struct Case<'a> {
 impl Case<'_> {
     /// A worker's failures in a row, and how many of these photos another worker has read.
     fn streak(&self, id: WorkerId) -> (u32, u32) {
-        self.leader
-            .failing_workers
+        self.evidence
+            .workers
             .of(id)
             .map_or((0, 0), |failures| failures.streak(self.spec))
     }
 
+    /// True if a download has crawled on a worker, and it has read nothing since.
+    fn waits(&self, id: WorkerId) -> bool {
+        let failures = self.evidence.workers.of(id);
+        failures.is_some_and(|failures| failures.crawls(self.spec))
+    }
+
     /// The µs of a photo in a slot of a worker on which none fails.
     fn service(&self, id: WorkerId) -> Option<u64> {
-        let took = self.leader.paces.get(&id)?.service(self.spec)?;
-        (self.streak(id).0 == 0).then(|| took.saturating_mul(self.clock_rate))
+        let took = self.evidence.leader.paces.get(&id)?.service(self.spec)?;
+        (self.streak(id).0 == 0).then(|| took.saturating_mul(self.evidence.clock_rate))
     }
 
     /// A time for a photo that a quarter of the workers reach. So most of them may crawl.
@@ -407,6 +445,7 @@ impl Case<'_> {
         let ((_, machine), spec) = (state.machines.of_worker(id)?, state.specs.get(self.spec)?);
         if worker.join.lacks_software(spec) {
             let is_listed = self
+                .evidence
                 .leader
                 .market
                 .speeds_for(state.market_name(spec), Some(&spec.resources))?
@@ -425,7 +464,7 @@ impl Case<'_> {
             && health.is_slow((waited - MINUTE).saturating_sub(slowest_load(state)))
             && state.runs.specs_of(id).all(|held| held == self.spec)
             && state.runs.held_by(id) > 0;
-        (crawls || hangs).then_some(Fault::Slow)
+        (crawls || hangs || self.waits(id)).then_some(Fault::Slow)
     }
 }
 

@@ -1,11 +1,12 @@
-//! Finds launches that are refused or get no answer, and machines that do not join or fall silent.
+//! Finds launches that are refused or get no answer, and machines that do not join, fall silent, or are taken
+//! back before their first photo.
 
 use super::*;
 use crate::cloud::{CallFailure, ListedMachine};
 use crate::command::ShortageCause;
 use crate::leader::calls::CloudCalls;
 use crate::state::fleet::pools::PoolRecord;
-use crate::state::{ClosureReason, Outcome, SessionState, Settled};
+use crate::state::{ClosureReason, Outcome, SessionState, Settled, Termination};
 
 /// A launch is overdue after this many µs without an answer. A throttled one gets three times as long.
 const ANSWER_WITHIN: u64 = 30 * SECOND;
@@ -15,6 +16,8 @@ const SETTLES_IN: u64 = 15 * SECOND;
 /// run dry all the time, and close by themselves.
 const DRY_POOLS: usize = 8;
 const DRY_WITHIN: u64 = 20 * SECOND;
+/// A spot machine is taken back early if that happens within so many µs of its launch, and before its first photo.
+const EARLY: u64 = 10 * MINUTE;
 /// Most probes without an answer in one region. Each keeps its money reserved until a list settles it.
 const OPEN_PROBES_MAX: usize = 3;
 
@@ -26,6 +29,8 @@ pub(crate) struct Starts {
     pub(super) failed: BTreeSet<InstanceId>,
     /// Overdue machines that are not worth waiting for.
     pub(super) given_up: BTreeSet<InstanceId>,
+    /// Spot machines that were taken back early.
+    taken: BTreeSet<InstanceId>,
     /// What the cloud gave as the reason for the end of machines that never joined.
     reasons: BTreeMap<InstanceId, String>,
     /// For each part: its pools that had no machine since its last success, and when the last one was asked.
@@ -112,6 +117,40 @@ impl Starts {
         if round.since(began) >= SETTLES_IN {
             self.judge_launches(round, calls, doubts);
             self.judge_machines(round, began, doubts);
+            self.judge_spot(round, doubts);
+        }
+    }
+
+    /// Blames a region's spot market once machines of two pools were taken back early, and no later one has worked. A
+    /// single pool closes by itself.
+    fn judge_spot(&mut self, round: Round, doubts: &mut Doubts) {
+        let (state, before) = (round.state, std::mem::take(&mut self.taken));
+        let is_early = |machine: &Machine| {
+            let reclaimed = machine.gone.filter(|(how, _)| *how == Termination::Reclaimed);
+            let ends = machine.notice.or(reclaimed.map(|(_, at)| at));
+            machine.first_result.is_none()
+                && ends.is_some_and(|ends| ends.0.saturating_sub(machine.asked().0) < EARLY)
+        };
+        let early = Vec::from_iter(round.machines().filter(|(_, machine)| is_early(machine)));
+        self.taken.extend(early.iter().map(|(id, _)| (*id).clone()));
+        for (id, machine) in early.iter().filter(|(id, _)| !before.contains(id)) {
+            let market = Part::Market(machine.pool.region.clone(), machine.pool.market);
+            let works = round
+                .machines()
+                .filter(|(_, other)| market.covers(&other.pool) && other.first_result.is_some());
+            let worked = works.map(|(_, other)| other.asked()).max();
+            let counts = |other: &Machine| market.covers(&other.pool) && Some(other.asked()) > worked;
+            let is_second = early
+                .iter()
+                .any(|(_, other)| other.pool != machine.pool && counts(other));
+            if counts(machine) && (is_second || doubts.0.contains_key(&market)) {
+                let fault = if state.version() < BLAME {
+                    Fault::NoJoin
+                } else {
+                    Fault::Taken
+                };
+                doubts.blame_part(round, market, &Failure::of_machine(fault, &id.0, state, machine));
+            }
         }
     }
 

@@ -1,11 +1,11 @@
 //! Builds the planner's view of machines, money and the market. Start with [`fleet`].
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::command::Spec;
-use crate::leader::health::{Health, TRIES_MAX};
+use crate::leader::health::{Health, unfit};
 use crate::leader::pace::Pace;
 use crate::limits::{BILLED_MIN, EXPECTED_MAX, PROFILE_MARGIN};
 use crate::plan::fleet::*;
@@ -230,52 +230,6 @@ fn minutes(state: &State, needs: &[Need]) -> BTreeMap<EnvId, MicroUsd> {
 fn asked(state: &State, needs: &[Need]) -> BTreeMap<SpecId, MicroUsd> {
     let minute = |need: &Need| Some((need.spec, state.specs.get(need.spec)?.minute?));
     needs.iter().filter_map(minute).collect()
-}
-
-/// Specs that the current machine image cannot run, so that another machine would not help. Either a machine that was
-/// bought for one joined without the resources, although the market takes its type for large enough. Or [`TRIES_MAX`]
-/// purchases in a row joined without the recogniser or a GPU's driver, and no recent machine had both. Until then, such a
-/// machine counts against its family, so the next try goes elsewhere. A thaw ends this, since the image may be mended.
-pub(crate) fn unfit(state: &State, market: &MarketView) -> BTreeSet<SpecId> {
-    let mut unfit = BTreeSet::new();
-    let mut lacking: BTreeMap<SpecId, BTreeSet<(Time, Time)>> = BTreeMap::new();
-    let thawed = state.control.stored().and_then(|control| control.thawed);
-    for (machine, id, join) in state
-        .recent_joins()
-        .filter(|(machine, ..)| thawed <= Some(machine.wanted))
-    {
-        let Some(spec) = state.specs.get(id).filter(|spec| !join.could_run(spec)) else {
-            continue;
-        };
-        if join.lacks_software(spec) {
-            lacking
-                .entry(id)
-                .or_default()
-                .extend(machine.joined.map(|(_, at)| (at, machine.wanted)));
-        } else if market
-            .pools
-            .get(&machine.pool)
-            .is_some_and(|quote| quote.holds(&spec.resources))
-        {
-            unfit.insert(id);
-        }
-    }
-    for (id, machines) in lacking {
-        // A machine is a new try if it was asked for after the last try had joined.
-        let count = |(tries, last), (joined, asked)| {
-            if asked >= last {
-                (tries + 1, joined)
-            } else {
-                (tries, last)
-            }
-        };
-        let (tries, _) = machines.into_iter().fold((0, Time(0)), count);
-        let is_offered = |spec| state.recent_joins().any(|(.., join)| !join.lacks_software(spec));
-        if tries >= TRIES_MAX && !state.specs.get(id).is_some_and(is_offered) {
-            unfit.insert(id);
-        }
-    }
-    unfit
 }
 
 fn needs(state: &State, market: &MarketView) -> Vec<Need> {

@@ -4,14 +4,15 @@
 use std::collections::BTreeMap;
 
 use super::WorkerInfo;
-use crate::leader::failing_workers::FailedPhotos;
 use crate::leader::pace::Pace;
+use crate::leader::{FailedPhotos, Underway};
 use crate::limits::TAILS_PER_WORKER_MAX;
 use crate::plan::observation::{Observation, Tail};
+use crate::policy::HOUR;
 use crate::state::State;
 use crate::state::work::runs::{Run, RunKey};
 use crate::state::work::worker_load::in_order;
-use crate::types::{Fence, JobId, WorkerId};
+use crate::types::{Fence, JobId, SpecId, WorkerId};
 
 /// How far a worker is in its runs, by its last report on its current stream. For each run: the first task that had not
 /// started then.
@@ -20,6 +21,10 @@ pub struct Cursors {
     next: BTreeMap<(JobId, Fence), u64>,
     /// For each job, how many of its photos the worker has passed because their source has a passing fault.
     pub delayed: BTreeMap<JobId, u32>,
+    /// The photos that it fetches or reads.
+    pub underway: Box<[Underway]>,
+    /// The download for which all its slots wait. The leader fills this in.
+    pub(crate) crawl: Option<(SpecId, Underway)>,
 }
 
 impl Cursors {
@@ -36,7 +41,7 @@ impl Cursors {
     }
 }
 
-/// A worker that holds more tasks than it has slots.
+/// A worker that holds more tasks than it has slots, or whose download crawls.
 pub(super) struct LoadedWorker<'a> {
     pub id: WorkerId,
     pub slots: u32,
@@ -77,7 +82,9 @@ fn of_worker(
     failed: &FailedPhotos,
 ) -> Vec<Tail> {
     let slots = u64::from(worker.slots.max(1));
-    let (mut before, mut work, mut found) = (0, 0u64, Vec::new());
+    // Behind a download that crawls, no task is about to start.
+    let ahead = u64::from(cursors.crawl.is_some()) * slots;
+    let (mut before, mut work, mut found) = (ahead, ahead * HOUR, Vec::new());
     for (key, run) in in_order(state, worker.id) {
         let count = key.last - run.first + 1;
         // A worker whose time for such photos was never measured cannot be called slow, so its tasks stay.
@@ -88,7 +95,7 @@ fn of_worker(
         if cursors.delayed.contains_key(&key.job) {
             continue;
         }
-        if from <= key.last && service > 0 {
+        if from <= key.last && (service > 0 || ahead > 0) {
             let skipped = from - run.first;
             found.push(Tail {
                 env: key.env,

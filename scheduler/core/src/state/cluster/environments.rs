@@ -12,7 +12,7 @@ use crate::limits::{ENVIRONMENTS_MAX, FULL_RETRY, WEIGHT_MAX};
 use crate::records::Added;
 use crate::records::table::Table;
 use crate::reply::{CommandError, Reply};
-use crate::state::{Context, EnvSleep, State, Totals};
+use crate::state::{Context, EnvSleep, LearntMemory, State, Totals};
 use crate::types::{EnvId, Time};
 
 /// Counts of an environment's tasks. At every index, `submitted` is the sum of the other fields.
@@ -80,6 +80,9 @@ pub struct Environment {
     /// The priority and the deadline of its visits' photos.
     #[serde(with = "Added::<15, 33>")]
     pub visit_terms: VisitTerms,
+    /// The memory that its recognisers have turned out to need.
+    #[serde(with = "Added::<18, 5>")]
+    pub(crate) memory: BTreeMap<String, LearntMemory>,
 }
 
 /// The recogniser of visits if neither they nor their environment name one.
@@ -171,6 +174,7 @@ impl Environments {
             sleep: EnvSleep::default(),
             totals: Totals::default(),
             visit_terms: VisitTerms::default(),
+            memory: BTreeMap::new(),
         };
         self.table.insert(id, environment);
         self.by_name.insert(name.to_owned(), id);

@@ -79,6 +79,8 @@ impl State {
             for task in run.first..=key.last {
                 let (now_key, now) = self.runs.of_task(key.env, key.job, task).expect("still held");
                 let lost = LostAttempt {
+                    is_excused: false,
+                    steps: Default::default(),
                     worker,
                     fence: now.fence,
                     cause: Cause::WorkerLost,

@@ -78,12 +78,14 @@ pub enum Fault {
     Fails,
     /// Photos take far longer on a machine than on others.
     Slow,
+    /// Spot machines were taken back before their first photo. From version [`BLAME`](crate::version::BLAME) on.
+    Taken,
 }
 
 impl Fault {
     /// True if only a photo that is read can end the doubt.
     pub fn needs_photo(self) -> bool {
-        matches!(self, Fault::Silent | Fault::Fails | Fault::Slow)
+        matches!(self, Fault::Silent | Fault::Fails | Fault::Slow | Fault::Taken)
     }
 }
 
@@ -119,7 +121,7 @@ impl Doubt {
             Fault::Unanswered => self.tries >= 2,
             // These tries cost nothing, and take seconds.
             Fault::Refused | Fault::Dry => self.tries >= tries.saturating_mul(4),
-            Fault::NoJoin | Fault::Lacks | Fault::Silent => self.tries >= tries,
+            Fault::NoJoin | Fault::Lacks | Fault::Silent | Fault::Taken => self.tries >= tries,
             // One tenant's bad photos must not stop buying for all.
             Fault::Fails | Fault::Slow => false,
         }

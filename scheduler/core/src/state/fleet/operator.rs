@@ -81,6 +81,7 @@ impl State {
         control.never_joined = 0;
         control.launches = (context.at, 0);
         control.thawed = Some(context.at);
+        self.forget_memory(context);
         context.emit(EnvId::default(), None, Fact::Thawed);
         Ok(Reply::Done)
     }

@@ -306,6 +306,8 @@ mod tests {
             cause: Some(Cause::Released),
             rows: rows.finish(),
             logs: Vec::new(),
+            is_excused: false,
+            steps: Vec::new(),
             version: None,
         };
         let results = vec![report];

@@ -2,6 +2,7 @@
 //! with the current fence. Each task gets at most one final outcome. Start with [`State::record_results`].
 
 use bytes::Bytes;
+use rebound_proto::agent::Steps;
 use rebound_proto::answer_file;
 
 use super::jobs::TaskEnd;
@@ -26,7 +27,20 @@ pub(crate) struct EndedAttempts {
     pub worker: WorkerId,
     pub cause: Option<Cause>,
     pub rows: Rows,
+    pub is_excused: bool,
     version: Option<[u8; 4]>,
+    /// Empty, or one for each row.
+    steps: Vec<Steps>,
+}
+
+/// How one attempt has failed.
+#[derive(Clone, Copy)]
+struct FailedAttempt<'a> {
+    cause: Cause,
+    row: Row<'a>,
+    is_excused: bool,
+    version: Option<[u8; 4]>,
+    steps: Steps,
 }
 
 /// An attempt that ended without a result.
@@ -35,6 +49,9 @@ pub(crate) struct LostAttempt<'a> {
     pub fence: Fence,
     pub cause: Cause,
     pub message: &'a [u8],
+    /// True if the attempt counts neither as failed nor as lost.
+    pub is_excused: bool,
+    pub steps: Steps,
 }
 
 impl State {
@@ -141,28 +158,33 @@ impl State {
         let Some(cause) = ended.cause else {
             return self.end_tasks(context, key, ended);
         };
-        for (task, row) in (ended.first..).zip(ended.rows.iter()) {
+        for (at, row) in ended.rows.iter().enumerate() {
+            let task = ended.first + at as u64;
             // Each failure may split the run, so look up the run of each task again.
             let (key, run) = self
                 .runs
                 .of_task(ended.env, ended.job, task)
                 .expect("held by one run");
-            self.fail(context, key, &run, ended.version, task, cause, row);
+            let failed = FailedAttempt {
+                cause,
+                row,
+                is_excused: ended.is_excused,
+                version: ended.version,
+                steps: ended.steps.get(at).copied().unwrap_or_default(),
+            };
+            self.fail(context, key, &run, task, failed);
         }
     }
 
     /// Handles a current attempt that gave no result: the task is tried again, or fails for good.
-    #[allow(clippy::too_many_arguments, reason = "an attempt has this many sides")]
-    fn fail(
-        &mut self,
-        context: &mut Context,
-        key: RunKey,
-        run: &Run,
-        version: Option<[u8; 4]>,
-        task: u64,
-        cause: Cause,
-        row: Row,
-    ) {
+    fn fail(&mut self, context: &mut Context, key: RunKey, run: &Run, task: u64, failed: FailedAttempt) {
+        let FailedAttempt {
+            cause,
+            row,
+            is_excused,
+            version,
+            steps,
+        } = failed;
         let job = self.jobs.get_in(key.env, key.job).expect("a run's job");
         let tried = self.attempts_so_far(key.env, key.job, task);
         let allowed = self.attempts_allowed(job.spec);
@@ -171,6 +193,7 @@ impl State {
         } else {
             cause.is_final() || u64::from(tried.attempts) + 1 >= allowed
         };
+        let over = over && !is_excused;
         let deaths = u64::from(tried.deaths) + u64::from(cause.is_death());
         let quarantined = cause.is_death() && deaths >= self.meta().settings.max_deaths;
         let last_words;
@@ -192,7 +215,9 @@ impl State {
                 worker: run.worker,
                 cause: Some(cause),
                 rows: Rows::one(row),
+                is_excused,
                 version,
+                steps: Vec::from_iter((steps != Steps::default()).then_some(steps)),
             };
             self.end_tasks(context, key, &ended);
         } else {
@@ -201,6 +226,8 @@ impl State {
                 fence: run.fence,
                 cause,
                 message: row.output,
+                is_excused,
+                steps,
             };
             self.requeue_task(context, key.env, key, task, &lost);
         }
@@ -230,7 +257,7 @@ impl State {
         };
         match cause {
             None => worker.succeeded += count,
-            Some(cause) if cause.is_loss() => {}
+            Some(cause) if cause.is_loss() || (cause.is_excusable() && cause != Cause::Setup) => {}
             Some(_) => worker.failed += count,
         }
     }
@@ -255,7 +282,9 @@ impl State {
             worker: lost.worker,
             cause: Some(Cause::Dropped),
             rows: Rows::one(row),
+            is_excused: false,
             version: None,
+            steps: Vec::new(),
         };
         self.end_tasks(context, key, &ended);
     }
@@ -299,6 +328,7 @@ impl State {
             recorded: context.at,
             rows: ended.rows.clone(),
             version: ended.version,
+            steps: ended.steps.clone(),
         };
         // Only agents that name their version make such results. These are short, so they are never compressed.
         if ended.version.is_some() && ended.rows.iter().any(|row| answer_file(row.output).is_some()) {
@@ -326,12 +356,13 @@ impl State {
         let wait = match lost.cause {
             // The lost worker may still work on the photo, and a suspect photo must never be with two workers.
             Cause::WorkerLost if retry.deaths > 0 => settings.suspect_wait,
-            cause if cause.is_loss() => 0,
+            // The leader decides when an excused photo is tried again.
+            cause if cause.is_loss() || lost.is_excused => 0,
             _ => settings.backoff(retry.attempts + 1),
         };
         if lost.cause.is_loss() {
             retry.losses += 1;
-        } else {
+        } else if !lost.is_excused {
             retry.attempts += 1;
         }
         retry.deaths += u32::from(lost.cause.is_death());
@@ -346,6 +377,7 @@ impl State {
             cause: lost.cause,
             message: Bytes::copy_from_slice(lost.message),
             at: context.at,
+            steps: lost.steps,
         };
         let (kept_key, value) = (attempt_key(env, key.job, task, context.index), encode(&record));
         let job = self.jobs.get_mut(env, key.job).expect("a run's job");
@@ -379,10 +411,17 @@ impl State {
             ended: context.at,
             output: b"the worker was lost",
         };
+        let lost = FailedAttempt {
+            cause: Cause::WorkerLost,
+            row,
+            is_excused: false,
+            version: None,
+            steps: Steps::default(),
+        };
         for (key, run) in self.runs.of_worker(worker) {
             for task in run.first..=key.last {
                 let (now_key, now) = self.runs.of_task(key.env, key.job, task).expect("still held");
-                self.fail(context, now_key, &now, None, task, Cause::WorkerLost, row);
+                self.fail(context, now_key, &now, task, lost);
                 freed += 1;
             }
         }
@@ -392,6 +431,7 @@ impl State {
 
 /// Copies `count` attempts from a report, beginning at the task index `at`.
 fn ended_of(report: &TaskResults, env: EnvId, worker: WorkerId, at: u64, count: u64) -> EndedAttempts {
+    let steps = report.steps.iter().skip((at - report.first) as usize);
     EndedAttempts {
         env,
         job: report.job,
@@ -400,7 +440,9 @@ fn ended_of(report: &TaskResults, env: EnvId, worker: WorkerId, at: u64, count: 
         worker,
         cause: report.cause,
         rows: report.rows.slice(at - report.first, count),
+        is_excused: report.is_excused,
         version: report.version,
+        steps: Vec::from_iter(steps.take(count as usize).copied()),
     }
 }
 

@@ -121,6 +121,7 @@ impl State {
             cause: Some(Cause::Dropped),
             recorded: context.at,
             version: None,
+            steps: Vec::new(),
             rows: rows.finish(),
         };
         self.jobs.set_ends(env, id, first, count, TaskEnd::Failed);

@@ -112,6 +112,7 @@ impl State {
             cause: Cause::TakenBack,
             message: Bytes::from_static(b"another worker would end it sooner"),
             at: context.at,
+            steps: Default::default(),
         };
         let (key, value) = (attempt_key(env, piece.job, task, context.index), encode(&record));
         let job = self.jobs.get_mut(env, piece.job).expect("a run's job");

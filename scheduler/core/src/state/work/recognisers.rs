@@ -270,7 +270,7 @@ impl Recognisers {
     }
 
     /// What one process of a recogniser needs, as far as that is known.
-    pub fn usual_resources(&self, name: &str, environment: &str) -> Resources {
+    pub(crate) fn usual_resources(&self, name: &str, environment: &str) -> Resources {
         let installed = || Some(self.installed.get(&name.to_owned())?.resources);
         let pushed = self
             .current(name, environment)

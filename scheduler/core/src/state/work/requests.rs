@@ -92,7 +92,11 @@ impl State {
         }
         let version =
             (spec.pushed.is_some() && !open.spec.recogniser.contains('@')).then(|| spec.recogniser.clone());
-        let spec = self.specs.acquire(env, &spec, context.index).ok_or(too_many)?;
+        let mib = self.learnt_memory(env, &spec.recogniser).mib;
+        let spec = self
+            .specs
+            .acquire(env, &spec, context.index, mib)
+            .ok_or(too_many)?;
         let id = JobId(context.id);
         let (priority, deadline) = self.visit_terms(env).resolve(open);
         let job = Job {
@@ -134,6 +138,7 @@ impl State {
             self.keep_visit_version(env, id, version);
         }
         self.record_photo(context, env, id, open);
+        self.record_retry(env, id, open);
         context.emit(
             env,
             Some(id),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Spec;
 use crate::limits::SPECS_MAX;
+use crate::records::Added;
 use crate::records::table::Table;
 use crate::types::{EnvId, Index, SpecId};
 
@@ -16,11 +17,31 @@ pub struct SharedSpec {
     pub spec: Spec,
     /// How many jobs use the spec.
     pub jobs: u64,
+    /// The MiB that the jobs have asked for, while `spec` has more.
+    #[serde(with = "Added::<18, 6>")]
+    stated_mib: Option<u32>,
+}
+
+impl SharedSpec {
+    /// The spec as its jobs have asked for it.
+    fn stated(&self) -> Spec {
+        let mut spec = self.spec.clone();
+        spec.resources.memory_mib = self.stated_mib.unwrap_or(spec.resources.memory_mib);
+        spec
+    }
+
+    /// Gives processes what their jobs have asked for, but at least so many MiB.
+    fn raise_memory(&mut self, mib: u32) {
+        let stated = self.stated_mib.unwrap_or(self.spec.resources.memory_mib);
+        self.spec.resources.memory_mib = stated.max(mib);
+        self.stated_mib = (mib > stated).then_some(stated);
+    }
 }
 
 /// All specs of jobs.
 pub struct Specs {
     pub(crate) table: Table<(EnvId, SpecId), SharedSpec>,
+    /// By [`SharedSpec::stated`].
     by_spec: BTreeMap<(EnvId, Spec), SpecId>,
     homes: BTreeMap<SpecId, EnvId>,
 }
@@ -35,7 +56,8 @@ impl Specs {
     }
 
     /// Finds or creates a spec, and increments the number of jobs that use it; `None` when there are too many specs.
-    pub(crate) fn acquire(&mut self, env: EnvId, spec: &Spec, index: Index) -> Option<SpecId> {
+    /// A new spec gets at least `mib` of memory.
+    pub(crate) fn acquire(&mut self, env: EnvId, spec: &Spec, index: Index, mib: u32) -> Option<SpecId> {
         if let Some(id) = self.by_spec.get(&(env, spec.clone())) {
             self.table.get_mut(&(env, *id)).expect("indexed").jobs += 1;
             return Some(*id);
@@ -44,13 +66,13 @@ impl Specs {
             return None;
         }
         let id = SpecId(index);
-        self.table.insert(
-            (env, id),
-            SharedSpec {
-                spec: spec.clone(),
-                jobs: 1,
-            },
-        );
+        let mut shared = SharedSpec {
+            spec: spec.clone(),
+            jobs: 1,
+            stated_mib: None,
+        };
+        shared.raise_memory(mib);
+        self.table.insert((env, id), shared);
         self.by_spec.insert((env, spec.clone()), id);
         self.homes.insert(id, env);
         Some(id)
@@ -62,9 +84,24 @@ impl Specs {
         shared.jobs -= 1;
         if shared.jobs == 0 {
             let shared = self.table.remove(&(env, id)).expect("just there");
-            self.by_spec.remove(&(env, shared.spec));
+            self.by_spec.remove(&(env, shared.stated()));
             self.homes.remove(&id);
         }
+    }
+
+    /// Gives all specs of a recogniser what their jobs have asked for, but at least so many MiB.
+    pub(crate) fn raise_memory(&mut self, env: EnvId, recogniser: &str, mib: u32) {
+        let all = self.table.range((env, SpecId(0))..=(env, SpecId(u64::MAX)));
+        let keys = all.filter(|(_, shared)| shared.spec.recogniser == recogniser);
+        for key in Vec::from_iter(keys.map(|(key, _)| *key)) {
+            self.table.get_mut(&key).expect("just found").raise_memory(mib);
+        }
+    }
+
+    /// The memory that a spec's jobs have asked for, in MiB.
+    pub(crate) fn stated_mib(&self, id: SpecId) -> u32 {
+        let shared = self.home(id).and_then(|env| self.table.get(&(env, id)));
+        shared.map_or(0, |shared| shared.stated().resources.memory_mib)
     }
 
     /// The id of a spec, if a job of the environment uses it.
@@ -92,7 +129,7 @@ impl Specs {
         self.by_spec = self
             .table
             .iter()
-            .map(|((env, id), shared)| ((*env, shared.spec.clone()), *id))
+            .map(|((env, id), shared)| ((*env, shared.stated()), *id))
             .collect();
         self.homes = self.table.iter().map(|((env, id), _)| (*id, *env)).collect();
     }

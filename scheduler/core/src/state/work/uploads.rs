@@ -14,6 +14,7 @@ use crate::command::Open;
 use crate::limits::{
     UPLOAD_ADD_WITHIN, UPLOAD_QUOTA_BYTES, UPLOAD_RETENTION, UPLOAD_RETENTION_MAX, VISIT_PHOTOS_MAX,
 };
+use crate::records::Added;
 use crate::records::table::Table;
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
@@ -21,11 +22,13 @@ use crate::types::{EnvId, JobId, SECOND, Time};
 use crate::validate;
 
 mod files;
+mod retries;
 #[cfg(test)]
 mod tests;
 
 pub use files::Fate;
 pub(super) use files::Owner;
+pub(crate) use retries::names_own_upload;
 
 /// The label of a job with the client's id of its only photo.
 pub const PHOTO_LABEL: &str = "visit.photo";
@@ -70,10 +73,13 @@ pub struct NewPhoto {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VisitPhoto {
     pub sent: NewPhoto,
-    /// The job that reads it.
+    /// The first job that reads it.
     pub job: JobId,
     pub added: Time,
     pub presence: Presence,
+    /// The last job that reads it again after a failure.
+    #[serde(with = "Added::<18, 7>")]
+    pub retry: Option<JobId>,
 }
 
 /// Whether a photo was deleted.
@@ -230,13 +236,6 @@ impl Uploads {
             .get(visit)
             .filter(|photos| orphaned_until(photos).is_none())
             .map_or(&[], Vec::as_slice)
-    }
-
-    /// True if this job's photo counts for nothing.
-    pub fn is_withdrawn(&self, visit: &VisitKey, job: JobId) -> bool {
-        let photos = self.of(visit);
-        let found = photos.binary_search_by_key(&job, |one| one.job);
-        found.is_ok_and(|at| photos[at].presence == Presence::Withdrawn)
     }
 
     /// How many photos of a visit are deleted.
@@ -413,6 +412,7 @@ impl State {
                 job,
                 added: context.at,
                 presence: Presence::Kept,
+                retry: None,
             };
             let key = visit_of(env, open);
             self.uploads.update(&key, |photos| photos.push(photo));
@@ -527,9 +527,9 @@ impl State {
         let kept = photos
             .iter()
             .filter(|one| is_meant(one) && one.presence == Presence::Kept);
-        let withdrawn: BTreeSet<JobId> = kept.map(|one| one.job).filter(is_unreported).collect();
+        let withdrawn: BTreeSet<JobId> = kept.map(VisitPhoto::reader).filter(is_unreported).collect();
         self.uploads.delete(key, |photo| {
-            if withdrawn.contains(&photo.job) {
+            if withdrawn.contains(&photo.reader()) {
                 Presence::Withdrawn
             } else if is_meant(photo) {
                 Presence::Deleted

@@ -154,6 +154,9 @@ fn cause_named(name: &str) -> Played<Cause> {
         "timeout" => Cause::Timeout,
         "recogniser" => Cause::Recogniser,
         "released" => Cause::Released,
+        "source" => Cause::Source,
+        "denied" => Cause::Denied,
+        "memory" => Cause::Memory,
         other => return Err(format!("unknown cause {other}").into()),
     })
 }

@@ -53,9 +53,15 @@ impl Folder {
         let uses = disks.filter_map(|(what, path)| {
             let (used, free) = disk::used_and_free(path).ok()?;
             let max = used.saturating_add(free).saturating_sub(2 * FREE_BYTES_MIN);
-            Some(LimitUse::new(what, "", used, max))
+            // A disk with less free room than the reserve reads as full, and not as "of 0".
+            Some(LimitUse::new(what, "", used, max.max(used)))
         });
         uses.collect()
+    }
+
+    /// Fails if the disk takes no upload. Blocks.
+    pub fn test_disk(&self) -> Result<(), String> {
+        disk_has(&self.root, 2 * FREE_BYTES_MIN).map_err(|why| why.to_string())
     }
 }
 

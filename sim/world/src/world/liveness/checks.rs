@@ -48,9 +48,30 @@ impl World {
         {
             return Err(format!("L3: nothing is broken, and check says {text}"));
         }
-        let is_overdue = unended().any(|burst| burst.is_visit && burst.at + DEADLINE + OBJECTS_WITHIN < now);
+        // A leader may end, and one with a broken way out may hand over before and after that.
+        let ends = usize::from(run.case.leader_ends_at.is_some());
+        let hands_over = run
+            .broken
+            .iter()
+            .any(|breakage| matches!(breakage.scope, Scope::Leader(_)));
+        if run.leaders.len() > (1 + ends) * (1 + usize::from(hands_over)) {
+            return Err(format!("L2: the lead does not come to rest: {:?}", run.leaders));
+        }
+        // The cluster knows nothing of photos that have not got in, once its door works again.
+        let is_late = |(burst, done): (&Burst, &Progress)| {
+            let is_known = now < REPAIRED_AT
+                || !run
+                    .broken
+                    .iter()
+                    .any(|breakage| matches!(breakage.scope, Scope::Servers(_)));
+            is_known
+                && done.ended < burst.photos
+                && burst.is_visit
+                && burst.at + DEADLINE + OBJECTS_WITHIN < now
+        };
+        let is_overdue = bursts().any(is_late);
         // After a repair no cause is left, although the photos need some more minutes.
-        if is_overdue && !(objects && (names_cause || now > REPAIRED_AT)) {
+        if is_overdue && !(objects && (names_cause || now >= REPAIRED_AT)) {
             return Err(format!("L3: photos are overdue, and check says {text}"));
         }
         let policy = &run.case.policy;
@@ -61,8 +82,9 @@ impl World {
             .sum::<usize>();
         // Slow photos or slow starts need up to four spares.
         let kept = kept + policy.spares.as_ref().map_or(0, |_| 4);
+        let trials = usize::from(run.case.recogniser == PUSHED);
         let machines = || run.cloud.inner.live().count();
-        if run.broken.is_empty() && now < run.case.bursts[0].at && machines() > kept {
+        if run.broken.is_empty() && now < run.case.bursts[0].at && machines() > kept + trials {
             return Err(format!(
                 "L2: {} machines exist before the first photo",
                 machines()
@@ -70,7 +92,14 @@ impl World {
         }
         if let Some(burst) = unended().next() {
             let last = bursts().map(|(burst, _)| burst.at).max().unwrap_or(0);
-            if now > ENDED_WITHIN + if run.has(Scope::All) { REPAIRED_AT } else { last } {
+            if now
+                > ENDED_WITHIN
+                    + if run.broken.iter().any(Breakage::stops_all) {
+                        REPAIRED_AT
+                    } else {
+                        last
+                    }
+            {
                 return Err(format!(
                     "L1: the photos from {} s still wait; check says {text}",
                     burst.at / SECOND
@@ -82,7 +111,7 @@ impl World {
             return Ok(false);
         }
         if objects {
-            let is_right = names_cause && run.broken.iter().any(Breakage::needs_person);
+            let is_right = names_cause && run.broken.iter().any(Breakage::stays_named);
             return if is_right {
                 Ok(true)
             } else {
@@ -110,7 +139,14 @@ fn verdict(vitals: &Vitals) -> (bool, bool, String) {
         .0
         .keys()
         .map(describe_part)
-        .chain(vitals.troubles.iter().map(|trouble| trouble.detail.clone()));
+        .chain(vitals.troubles.iter().map(|trouble| trouble.detail.clone()))
+        .chain(
+            vitals
+                .notes
+                .iter()
+                .filter(|note| note.contains("ran out of memory"))
+                .cloned(),
+        );
     (
         judged.state != verdict::State::Ok,
         causes.any(|cause| text.contains(&cause)),

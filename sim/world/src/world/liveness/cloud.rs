@@ -3,22 +3,19 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use rebound_agent::machine::Failure;
 use rebound_core::plan::quota::{QuotaId, VcpuQuota};
 use rebound_core::replica::Input;
 use rebound_core::state::ClosureReason;
-use rebound_pricer::catalogue::Arch;
+use rebound_pricer::catalogue::{Arch, Catalogue};
 use rebound_pricer::experience::Experience;
 use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::on_demand::Listed;
 use rebound_pricer::tracker::{MarketSetup, MarketTracker};
-use rebound_proto::v1::Cause;
 use rebound_sim::cloud::{Behaviour, SimCloud};
 
 use super::*;
-use crate::agents::{Agent, answer};
-use crate::liveness::breakage::Symptom;
-use crate::liveness::case::{PHOTO_TIMEOUT, REGIONS};
+use crate::agents::Agent;
+use crate::liveness::case::REGIONS;
 use crate::net::FIRST_AGENT;
 use crate::world::buying::wall;
 
@@ -37,7 +34,8 @@ pub(super) struct BrokenCloud {
     generations: BTreeMap<LaunchId, u32>,
     /// The machine of [`Scope::Machine`].
     sick: Option<InstanceId>,
-    rng: Rng,
+    pub rng: Rng,
+    catalogue: Catalogue,
 }
 
 impl BrokenCloud {
@@ -55,7 +53,8 @@ impl BrokenCloud {
             listed.expect("all zones have one price");
         }
         let mut tracker = MarketTracker::new(setup).expect("the types are known");
-        tracker.register_demand(RECOGNISER, &Resources::default());
+        tracker.register_demand(case.offered, &Resources::default());
+        tracker.register_demand(case.recogniser, &Resources::default());
         let behaviour = Behaviour {
             lag: SECOND,
             capacity: 200,
@@ -71,7 +70,14 @@ impl BrokenCloud {
             generations: BTreeMap::new(),
             sick: None,
             rng: root.branch("machines"),
+            catalogue: Catalogue::built_in().expect("it is valid"),
         }
+    }
+
+    /// The memory that a machine has for recognisers.
+    pub fn memory_mib(&self, id: &InstanceId) -> u32 {
+        let spec = self.catalogue.spec(&self.inner.instances[id].pool.instance_type);
+        spec.expect("the types are known").usable_mib
     }
 
     /// How many machines were launched in a span of time, and what all machines cost in it, in millionths of USD.
@@ -103,7 +109,7 @@ impl BrokenCloud {
 
 impl Liveness {
     /// What is broken at this time.
-    fn broken_at(&self, now: u64) -> impl Iterator<Item = &Breakage> {
+    pub(super) fn broken_at(&self, now: u64) -> impl Iterator<Item = &Breakage> {
         self.broken
             .iter()
             .filter(move |_| (self.case.breaks_at..REPAIRED_AT).contains(&now))
@@ -122,7 +128,7 @@ impl Liveness {
             .collect()
     }
 
-    fn symptoms_of(&mut self, now: u64, id: &InstanceId) -> Vec<Symptom> {
+    pub(super) fn symptoms_of(&mut self, now: u64, id: &InstanceId) -> Vec<Symptom> {
         let is_sick = now >= self.case.breaks_at && self.cloud.sick.get_or_insert_with(|| id.clone()) == id;
         let machine = &self.cloud.inner.instances[id];
         self.symptoms(
@@ -133,45 +139,14 @@ impl Liveness {
         )
     }
 
-    /// Draws how long a photo takes on a machine, in µs, and its outcome.
-    pub(in crate::world) fn recognise(
-        &mut self,
-        now: u64,
-        machine: &str,
-        uri: &str,
-    ) -> (u64, Result<Vec<u8>, Failure>) {
-        let id = InstanceId(machine.to_owned());
-        let symptoms = self.symptoms_of(now, &id);
-        let took = self.case.photo_time(&self.cloud.inner.instances[&id].pool)
-            * self.cloud.rng.within(60, 140)
-            / 100;
-        if symptoms.contains(&Symptom::Freezes) {
-            (
-                PHOTO_TIMEOUT,
-                Err(Failure::new(Cause::Timeout, "no answer in time")),
-            )
-        } else if symptoms.contains(&Symptom::Fails) {
-            (
-                took / 20,
-                Err(Failure::new(Cause::Recogniser, "Input/output error")),
-            )
-        } else if uri == BAD_PHOTO {
-            (took, Err(Failure::new(Cause::Crashed, "the recogniser died")))
-        } else {
-            (
-                if symptoms.contains(&Symptom::Crawls) {
-                    10 * took
-                } else {
-                    took
-                },
-                Ok(answer(uri)),
-            )
-        }
-    }
-
-    /// The cloud's answer to a call.
-    fn call(&mut self, now: u64, call: &CloudCall) -> CloudOutcome {
-        let of_call = self.broken_at(now).filter(|breakage| breakage.covers_call(call));
+    /// The cloud's answer to a server's call.
+    fn call(&mut self, now: u64, server: u64, call: &CloudCall) -> CloudOutcome {
+        let is_cut_off = |breakage: &Breakage| {
+            breakage.scope == Scope::Leader(Way::Cloud) && self.sick_server == Some(server)
+        };
+        let of_call = self
+            .broken_at(now)
+            .filter(|breakage| breakage.covers_call(call) || is_cut_off(breakage));
         let mut symptoms: Vec<Symptom> = of_call.map(|breakage| breakage.symptom).collect();
         let (mut call, mut failed) = (call.clone(), Vec::new());
         if let CloudCall::Launch { launch, wanted, .. } = &mut call {
@@ -208,16 +183,29 @@ impl Liveness {
 }
 
 impl World {
-    /// Ranks the pools each minute, when a server has started, and when a speed is measured.
+    /// Ranks the pools each minute, when a server has started, and when a speed or what photos need has changed.
     pub(super) fn send_market(&mut self) {
         let Some(state) = self.newest_state() else { return };
-        let speeds = state.measures.iter().map(|(_, speed)| speed.us_per_photo).sum();
+        let speeds: u64 = state.measures.iter().map(|(_, speed)| speed.us_per_photo).sum();
+        let run = self.liveness.as_ref().expect("the liveness mode");
+        let specs = state
+            .jobs
+            .live()
+            .filter_map(|(_, _, job)| state.specs.get(job.spec));
+        let mut demand =
+            Vec::from_iter(specs.map(|spec| (state.market_name(spec).to_owned(), spec.resources)));
+        demand.retain(|(name, slot)| name != run.case.recogniser || slot.memory_mib > 0);
+        demand.dedup();
+        let unusual = demand
+            .iter()
+            .map(|(name, slot)| name.len() as u64 + u64::from(slot.memory_mib));
+        let learnt = speeds + unusual.sum::<u64>();
         let epochs: Vec<u64> = self.servers.iter().map(|server| server.epoch).collect();
-        let (sent, now) = ([self.now / MINUTE, epochs.iter().sum(), speeds], wall(self.now));
-        if self.liveness.as_ref().is_some_and(|run| run.cloud.sent == sent) {
+        let (sent, now) = ([self.now / MINUTE, epochs.iter().sum(), learnt], wall(self.now));
+        if run.cloud.sent == sent {
             return;
         }
-        let experience = Experience::of(state, Vec::new());
+        let experience = Experience::of(state, demand);
         let Liveness { cloud, case, .. } = self.liveness();
         let is_first = std::mem::replace(&mut cloud.sent, sent) == [0; 3];
         let spot = case
@@ -251,7 +239,7 @@ impl World {
 
     pub(super) fn answer_call(&mut self, caller: (u64, u64, CallId), call: &CloudCall) {
         let (now, run) = (self.now, self.liveness());
-        let outcome = run.call(now, call);
+        let outcome = run.call(now, caller.0, call);
         let cloud = &mut run.cloud;
         let way = if outcome == CloudOutcome::Unknown {
             CALL_TIMEOUT
@@ -284,6 +272,10 @@ impl World {
         let symptoms = run.symptoms_of(now, id);
         if symptoms.contains(&Symptom::Dies) {
             run.cloud.inner.fail_machine(now, id);
+        } else if symptoms.contains(&Symptom::Taken)
+            && run.cloud.inner.instances[id].pool.market == Market::Spot
+        {
+            run.cloud.inner.reclaim(now, id);
         }
         let machine = &run.cloud.inner.instances[id];
         if !machine.is_on() || symptoms.contains(&Symptom::Mute) {
@@ -291,9 +283,12 @@ impl World {
         }
         let rng = run.cloud.rng.branch(&id.0);
         let mut agent = Agent::new(FIRST_AGENT + index as u64, machine.vcpus, spool, 1, rng).named(&id.0);
-        if symptoms.contains(&Symptom::Lacks) {
-            agent.recogniser = "another";
-        }
+        agent.recogniser = if symptoms.contains(&Symptom::Lacks) {
+            "another"
+        } else {
+            run.case.offered
+        };
+        agent.memory_mib = run.cloud.memory_mib(id);
         run.cloud.agents.insert(id.clone(), index);
         self.agents.push(agent);
         self.start_agent(index);

@@ -105,6 +105,7 @@ impl State {
                 | Command::MachinesObserved(_)
                 | Command::Prices(_)
                 | Command::Health(_)
+                | Command::SetMemory(_)
                 | Command::Recogniser(_)
                 | Command::NeverJoined(_)
                 | Command::SetPolicy { .. }

@@ -84,7 +84,9 @@ impl State {
             .expect("a live job's version");
         match ended.cause {
             None => (version.photos, version.failures) = (version.photos + ended.rows.len(), 0),
-            Some(Cause::Recogniser | Cause::Crashed | Cause::Timeout) => {
+            // The leader has a remedy for this: a larger machine.
+            Some(Cause::Memory) if ended.is_excused => {}
+            Some(Cause::Recogniser | Cause::Crashed | Cause::Timeout | Cause::Setup | Cause::Memory) => {
                 version.failures = version.failures.saturating_add(ended.rows.len() as u32);
             }
             Some(_) => {}

@@ -12,12 +12,13 @@
 //! A failure counts against the worker when the photo succeeds on another one. A photo with a single attempt is not
 //! tried again: its failure counts if other photos of its spec succeed elsewhere.
 //!
-//! These rules need a second worker. `health/readers.rs` sees to it that one is bought, and ends sick machines.
+//! These rules need a second worker. `readers.rs` sees to it that one is bought, and ends sick machines.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::health::Trust;
+use super::Trust;
+use super::blockages::Blockages;
 use crate::event::{Cause, Event, Fact};
 use crate::limits::{FAILED_PHOTOS_MAX, WORKER_PAUSE_AFTER, WORKER_PAUSE_MAX, WORKER_PAUSE_MIN};
 use crate::state::State;
@@ -27,7 +28,7 @@ use crate::types::{JobId, SpecId, WorkerId};
 const SAMPLED: (usize, usize) = (1_000, 16);
 
 /// Failures in a row of photos of one spec on one worker.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Streak {
     /// Time of the streak's first failure, in µs since the leader's server started. It is reset whenever a failure is
     /// blamed on the worker and starts a pause. During a pause, the worker gets no photos of the spec.
@@ -44,6 +45,8 @@ struct Streak {
     /// True if a photo failed after the worker's last pause for this spec had ended. If that failure is then blamed on
     /// the worker, a longer pause begins.
     fails_again: bool,
+    /// True if a download for the spec has crawled on the worker.
+    crawls: bool,
 }
 
 /// The specs whose photos fail on one worker, each with its failures.
@@ -69,6 +72,11 @@ impl WorkerFailures {
             .is_some_and(|streak| streak.count >= WORKER_PAUSE_AFTER)
     }
 
+    /// True if a download for this spec has crawled on the worker, and no photo of the spec has succeeded there since.
+    pub fn crawls(&self, spec: SpecId) -> bool {
+        self.0.get(&spec).is_some_and(|streak| streak.crawls)
+    }
+
     /// The failures in a row with this spec, and how many of them are blamed on the worker.
     pub fn streak(&self, spec: SpecId) -> (u32, u32) {
         self.0
@@ -79,7 +87,10 @@ impl WorkerFailures {
     /// Among the specs for which the worker was paused, returns the one with the most failures in a row, and the number
     /// of these failures.
     pub fn worst(&self) -> Option<(SpecId, u32)> {
-        let paused = self.0.iter().filter(|(_, streak)| streak.pause > 0);
+        let paused = self
+            .0
+            .iter()
+            .filter(|(_, streak)| streak.pause > 0 && streak.proved > 0);
         paused
             .map(|(spec, streak)| (*spec, streak.count))
             .max_by_key(|(_, count)| *count)
@@ -92,6 +103,8 @@ pub struct FailedPhotos {
     photos: BTreeMap<(JobId, u64), Vec<WorkerId>>,
     /// Who may try them again, for each spec for which another machine can be bought.
     pub(crate) trust: BTreeMap<SpecId, Trust>,
+    /// The jobs that wait because something that they need is down.
+    pub(crate) blockages: Blockages,
 }
 
 impl FailedPhotos {
@@ -111,7 +124,7 @@ impl FailedPhotos {
             .map(|((_, job, task), _)| ((*job, *task), vec![on]));
         FailedPhotos {
             photos: photos.collect(),
-            trust: BTreeMap::new(),
+            ..FailedPhotos::default()
         }
     }
 
@@ -254,16 +267,23 @@ impl FailingWorkers {
         }
     }
 
-    fn record_failure(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) {
+    fn streak(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) -> &mut Streak {
         let streak = self.workers.entry(worker).or_default().0.entry(spec);
-        let streak = streak.or_insert(Streak {
+        streak.or_insert(Streak {
             since: elapsed,
-            count: 0,
-            proved: 0,
-            until: 0,
-            pause: 0,
-            fails_again: false,
-        });
+            ..Streak::default()
+        })
+    }
+
+    /// Pauses a worker for as long as its download crawls. Then it gets a single photo as a test.
+    pub fn record_crawl(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) {
+        let streak = self.streak(worker, spec, elapsed);
+        (streak.crawls, streak.pause) = (true, WORKER_PAUSE_MAX);
+        streak.until = elapsed.saturating_add(streak.pause);
+    }
+
+    fn record_failure(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) {
+        let streak = self.streak(worker, spec, elapsed);
         streak.count = streak.count.saturating_add(1);
         // Photos that the worker already held when its pause began may fail during the pause. They do not lengthen the
         // pause.
@@ -323,6 +343,9 @@ impl FailingWorkers {
 pub(crate) fn may_be_worker_fault(cause: Cause) -> bool {
     match cause {
         Cause::Fetch | Cause::Crashed | Cause::Timeout | Cause::Recogniser | Cause::Released => true,
+        Cause::Source | Cause::Denied | Cause::Setup => true,
+        // Servers pass the store's files on if a worker cannot reach it, and memory has its own remedy.
+        Cause::Store | Cause::Memory => false,
         Cause::Input
         | Cause::ResultTooLarge
         | Cause::WorkerLost
