@@ -43,7 +43,7 @@ pub(crate) async fn unless_crawling<T>(
 mod tests {
     use super::*;
 
-    /// Moves so many bytes in each second of a minute.
+    /// Moves `bytes` each second for a minute. True if the transfer ends without being given up.
     async fn ends(restarts: u32, bytes: usize) -> bool {
         let (progress, mut seconds) = (Progress::default(), tokio::time::interval(Duration::from_secs(1)));
         let transfer = async {

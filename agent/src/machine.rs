@@ -264,7 +264,7 @@ pub enum Input {
         /// The task whose photo is delayed.
         task: TaskKey,
     },
-    /// The fetch of this task waits for this now. Of a version, so many percent have arrived.
+    /// Says what the fetch of a task waits for. The number is the percentage of its version that has arrived.
     Awaits(TaskKey, v1::Awaited, u32),
     /// The fetch of a photo ended.
     Fetched {

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use rebound_proto::v1::Cause;
 
-/// A process that has read photos is worn after so many failures in a row. One is enough if the last process was worn.
+/// Two failures in a row mark a process as worn, if it has read photos. One is enough if the last process was worn.
 const WORN_AFTER: u32 = 2;
-/// One that never has ends after so many. Its photos are the likelier cause, and each new process must load its model.
+/// A process that has read no photo ends after eight failures. Its photos are the likelier cause, and each new
+/// process must load its model.
 const ENDS_AFTER: u32 = 8;
 
 /// What to do with a process after an attempt.

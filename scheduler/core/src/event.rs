@@ -255,7 +255,7 @@ pub enum Fact {
         recogniser: String,
         change: &'static str,
     },
-    /// Processes of a recogniser get at least so many MiB in this environment; 0: what their jobs ask for.
+    /// Processes of a recogniser get at least `mib` MiB in this environment; 0: what their jobs ask for.
     Memory { recogniser: String, mib: u32 },
     /// The recorded build of a server is new or has changed.
     MemberBuild { server: ReplicaId, build: Build },

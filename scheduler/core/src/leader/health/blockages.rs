@@ -331,7 +331,7 @@ fn may_excuse(Review { state, env, job, .. }: Review, report: &TaskResults, caus
     }
 }
 
-/// Leaves a need with so many of its photos, those that are due last.
+/// Cuts a need down to `photos` photos. It keeps those that are due last.
 pub(super) fn keep_last(need: &mut Need, mut photos: u64) {
     for (_, due) in need.due.iter_mut().rev() {
         *due = photos.min(*due);

@@ -7,9 +7,9 @@ use crate::leader::Cursors;
 use crate::state::State;
 use crate::types::{Fence, JobId, SpecId};
 
-/// The fetch of a photo crawls after so many ms.
+/// The fetch of a photo crawls once it has taken a minute.
 const PHOTO_MS: u32 = 60_000;
-/// That of a version crawls after so many ms, if it brings fewer than [`VERSION_BYTES_A_MS`].
+/// The fetch of a version crawls after 30 s, if it brings fewer than [`VERSION_BYTES_A_MS`].
 const VERSION_MS: u32 = 30_000;
 const VERSION_BYTES_A_MS: u64 = 500;
 
@@ -33,7 +33,7 @@ pub struct Underway {
 pub enum Awaited {
     /// The photo itself.
     Photo,
-    /// Its version, of which so many percent have arrived.
+    /// Its version. The number is the percentage that has arrived.
     Version(u32),
     /// Its gallery, which another worker may be building.
     Gallery,

@@ -14,7 +14,7 @@ use crate::types::{JobId, Resources};
 const USUAL_MIB: u32 = 1_024;
 /// A recogniser gets at most this many times what its jobs ask for.
 const GROWTH_MAX: u32 = 16;
-/// The memory is halved after so many µs in which no worker had that much, and none could be bought.
+/// The leader halves the memory after two minutes in which no worker had that much, and none could be bought.
 const UNSERVED_FOR: u64 = 2 * MINUTE;
 /// How many photos of one recogniser are watched.
 const LACKING_MAX: usize = 1_024;

@@ -4,9 +4,9 @@
 use super::*;
 use crate::types::ReplicaId;
 
-/// A follower's test counts once so many of them have ended since the leader's failure. The first may have begun before.
+/// A follower must end two tests after the leader's failure. The first may have begun before that failure.
 const FRESH_AFTER: u64 = 2;
-/// A leader tries to hand over at most once in so many µs, and not sooner after its election.
+/// A leader tries to hand over at most once in 30 s, and not in the first 30 s after its election.
 const HAND_OVER_EVERY: u64 = 30 * SECOND;
 
 /// A way out of a server, which photos need.

@@ -16,7 +16,7 @@ const SETTLES_IN: u64 = 15 * SECOND;
 /// run dry all the time, and close by themselves.
 const DRY_POOLS: usize = 8;
 const DRY_WITHIN: u64 = 20 * SECOND;
-/// A spot machine is taken back early if that happens within so many µs of its launch, and before its first photo.
+/// A spot machine is taken back early if that happens before its first photo, and within this time of its launch, in µs.
 const EARLY: u64 = 10 * MINUTE;
 /// Most probes without an answer in one region. Each keeps its money reserved until a list settles it.
 const OPEN_PROBES_MAX: usize = 3;

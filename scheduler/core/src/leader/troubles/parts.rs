@@ -8,9 +8,9 @@ use crate::plan::fleet::MINUTE;
 use crate::state::State;
 use crate::types::{MILLISECOND, SECOND, SpecId, Time, counted, duration};
 
-/// A blockage is named after so many µs. One sick worker among others causes shorter ones.
+/// `check` names a blockage after 15 s. One sick worker among others causes shorter ones.
 const NAMED_AFTER: u64 = 15 * SECOND;
-/// It is critical after so many µs, unless other jobs of its spec go on.
+/// A blockage is critical after a minute, unless other jobs of its spec go on.
 const CRITICAL_AFTER: u64 = MINUTE;
 
 impl Leader {

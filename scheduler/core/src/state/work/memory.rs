@@ -8,7 +8,7 @@ use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, Index, Resources};
 
-/// An environment remembers the memory of so many recognisers. It forgets the one that was changed longest ago.
+/// An environment remembers the memory of 16 recognisers. It forgets the one that was changed longest ago.
 const REMEMBERED_MAX: usize = 16;
 
 /// How much memory the processes of a recogniser get, whatever their jobs ask for.

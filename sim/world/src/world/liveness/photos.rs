@@ -35,7 +35,7 @@ struct Process {
 }
 
 impl Liveness {
-    /// What the agent on a machine hears of a photo's fetch, each after so many µs.
+    /// What the agent on a machine hears of a photo's fetch, each with its delay in µs.
     pub(in crate::world) fn fetch(&mut self, now: u64, machine: &str, task: TaskKey) -> Vec<(u64, Input)> {
         use Symptom::*;
         let local = self.symptoms_of(now, &InstanceId(machine.to_owned()));
