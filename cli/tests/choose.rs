@@ -218,3 +218,26 @@ fn failed_photos_of_many_jobs_are_chosen_by_name_and_retried_once() {
             .contains("there are")
     );
 }
+
+#[test]
+fn neither_a_retry_by_cause_nor_a_refused_job_keeps_other_photos_back() {
+    let fake = Fake::start();
+    let photos = ["file:///bad.jpg", "file:///bad-slow.jpg"].map(String::from);
+    fake.world().done_job(5, "visit", "removed", &photos);
+    fake.world().done_job(6, "visit", "noop", &photos);
+    let retry = |more: &[&str]| {
+        let done = fake.run(&[&["-o", "json", "job", "retry", "--name", "visit"], more].concat());
+        assert!(
+            done.code != 0 && done.stderr.contains("Job 5 cannot be retried"),
+            "{done:?}"
+        );
+        Vec::from_iter(
+            ids(&done.json())
+                .iter()
+                .flat_map(|id| fake.world().jobs[id].photos.clone()),
+        )
+    };
+    assert_eq!(retry(&["--cause", "timeout"]), photos[1..]);
+    assert_eq!(retry(&[]), photos[..1]);
+    assert_eq!(retry(&[]), [""; 0]);
+}

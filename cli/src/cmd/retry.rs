@@ -3,17 +3,18 @@
 //! The label `retry-of` links the new job to the old one. The idempotency key follows from the old job's id. So while
 //! the cluster remembers the key (24 hours by default), another `retry` of the same job returns the same new job.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use clap::Args;
-use rebound_api::jobs::{cause, is_ended, retry_key, retry_label, retry_spec};
-use rebound_client::{Client, Submission, random_trace_id, submit};
+use rebound_api::jobs::{RETRY_CAUSES_LABEL, cause, is_ended, retry_key, retry_label, retry_spec};
+use rebound_client::{Client, Submission, Submitted, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{counted, parse_duration};
-use rebound_proto::v1::{Cause, Job, Outcome};
+use rebound_console::output::{clean, counted, parse_duration};
+use rebound_core::state::recognisers::SAMPLE_URI;
+use rebound_proto::v1::{Cause, Job, Label, Outcome};
 
 use super::select::Selection;
 use super::submit::print_submitted;
@@ -40,10 +41,13 @@ pub struct RetryArgs {
     failed: bool,
 }
 
+fn all_causes() -> impl Iterator<Item = Cause> {
+    (0..).map_while(|number| Cause::try_from(number).ok())
+}
+
 fn parse_cause(text: &str) -> Result<Cause, String> {
-    let all = || (1..).map_while(|number| Cause::try_from(number).ok());
-    let names = || Vec::from_iter(all().filter_map(cause)).join(", ");
-    all()
+    let names = || Vec::from_iter(all_causes().filter_map(cause)).join(", ");
+    all_causes()
         .find(|known| cause(*known) == Some(text))
         .ok_or_else(|| format!("no such cause; there are {}", names()))
 }
@@ -51,29 +55,44 @@ fn parse_cause(text: &str) -> Result<Cause, String> {
 /// Runs `rebound job retry`.
 pub async fn run(ctx: &mut Context, args: &RetryArgs) -> Result<Exit, Failure> {
     let client = ctx.client();
+    let is_wanted = |cause: &Cause| args.causes.is_empty() || args.causes.contains(cause);
+    let wanted = BTreeSet::from_iter(all_causes().filter(is_wanted));
     let jobs = match args.job {
-        Some(job) => vec![named(&client, job).await?],
-        None => chosen(&client, args).await?,
+        Some(job) => vec![(named(&client, job).await?, wanted)],
+        None => chosen(&client, args, &wanted).await?,
     };
-    let (mut orders, mut submitted) = (Vec::new(), Vec::new());
-    for old in &jobs {
-        let Some(order) = order_for(&client, old, &args.causes).await? else {
-            continue;
-        };
-        let new = submit(&client, &order).await?;
-        let photos = counted(new.photos, "failed photo");
-        ctx.out.note(&format!(
-            "Job {} runs the {photos} of job {} again.",
-            new.job, old.id
-        ));
-        orders.push(order);
-        submitted.push(new);
+    let (mut orders, mut submitted, mut refusal) = (Vec::new(), Vec::new(), None);
+    for (old, causes) in &jobs {
+        match retry(&client, old, causes).await {
+            Ok(None) => {}
+            Ok(Some((order, new))) => {
+                let photos = counted(new.photos, "failed photo");
+                ctx.out.note(&format!(
+                    "Job {} runs the {photos} of job {} again.",
+                    new.job, old.id
+                ));
+                orders.push(order);
+                submitted.push(new);
+            }
+            Err(failure)
+                if args.job.is_some()
+                    || matches!(failure.exit, Exit::NoLeader | Exit::Timeout | Exit::Overloaded) =>
+            {
+                return Err(failure);
+            }
+            // One job, whose visit or version may be gone, must not keep back all later ones.
+            Err(failure) => {
+                eprintln!("Job {} cannot be retried: {}", old.id, clean(&failure.text()));
+                refusal = Some(failure.exit);
+            }
+        }
     }
-    if orders.is_empty() {
+    if orders.is_empty() && refusal.is_none() {
         ctx.out
             .note("No failed photo matches that has not been retried yet.");
     }
-    print_submitted(ctx, &orders, &submitted).await
+    let exit = print_submitted(ctx, &orders, &submitted).await?;
+    Ok(refusal.unwrap_or(exit))
 }
 
 async fn named(client: &Client, job: u64) -> Result<Job, Failure> {
@@ -90,52 +109,86 @@ async fn named(client: &Client, job: u64) -> Result<Job, Failure> {
     Ok(old)
 }
 
-/// The matching jobs with failed photos, the oldest first. Leaves out those that have a retry.
-async fn chosen(client: &Client, args: &RetryArgs) -> Result<Vec<Job>, Failure> {
+/// The matching jobs with failed photos, the oldest first. Each comes with the wanted causes that have no retry yet.
+async fn chosen(
+    client: &Client,
+    args: &RetryArgs,
+    wanted: &BTreeSet<Cause>,
+) -> Result<Vec<(Job, BTreeSet<Cause>)>, Failure> {
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     let from_us = args
         .since
         .map_or(0, |since| now.saturating_sub(since).as_micros() as u64);
-    let mut jobs = args.which.find(client, 0, usize::MAX).await?.jobs;
-    let labels = jobs
-        .iter()
-        .flat_map(|job| &job.spec)
-        .flat_map(|spec| &spec.labels);
-    let link = retry_label(0).key;
-    let retried: BTreeSet<u64> = labels
-        .filter(|label| label.key == link)
-        .filter_map(|label| label.value.parse().ok())
-        .collect();
-    jobs.retain(|job| {
-        job.failed > 0 && is_ended(job.state()) && job.ended_us >= from_us && !retried.contains(&job.id)
+    let jobs = args.which.find(client, 0, usize::MAX).await?.jobs;
+    let mut retried: BTreeMap<u64, BTreeSet<Cause>> = BTreeMap::new();
+    for (old, causes) in jobs.iter().filter_map(retried_by) {
+        retried.entry(old).or_default().extend(causes);
+    }
+    let failed = jobs
+        .into_iter()
+        .rev()
+        .filter(|job| job.failed > 0 && is_ended(job.state()) && job.ended_us >= from_us);
+    let open = failed.filter_map(|job| {
+        let causes = wanted - &retried.remove(&job.id).unwrap_or_default();
+        (!causes.is_empty()).then_some((job, causes))
     });
-    jobs.reverse();
-    Ok(jobs)
+    Ok(open.collect())
 }
 
-/// The job that runs the photos again which have failed for one of these causes, or for any. `None` if there are none.
-async fn order_for(client: &Client, old: &Job, causes: &[Cause]) -> Result<Option<Submission>, Failure> {
-    let (mut photos, mut pages) = (Vec::new(), client.all_results(old.id, 0));
+/// If this job is a retry: of which job, and for which causes.
+fn retried_by(job: &Job) -> Option<(u64, Vec<Cause>)> {
+    let labels = &job.spec.as_ref()?.labels;
+    let value = |key: &str| Some(&labels.iter().find(|label| label.key == key)?.value);
+    let old = value(&retry_label(0).key)?.parse().ok()?;
+    let causes = match value(RETRY_CAUSES_LABEL) {
+        Some(numbers) => numbers
+            .split(' ')
+            .flat_map(str::parse::<i32>)
+            .flat_map(Cause::try_from)
+            .collect(),
+        None => all_causes().collect(),
+    };
+    Some((old, causes))
+}
+
+/// Submits the photos again that have failed for one of these causes. `None` if there are none.
+async fn retry(
+    client: &Client,
+    old: &Job,
+    causes: &BTreeSet<Cause>,
+) -> Result<Option<(Submission, Submitted)>, Failure> {
+    let (mut photos, mut found, mut pages) = (Vec::new(), BTreeSet::new(), client.all_results(old.id, 0));
     while let Some(page) = pages.next().await? {
-        let failed = page.into_iter().filter(|result| {
-            result.outcome() == Outcome::Failed
-                && (causes.is_empty() || causes.contains(&result.cause()))
-                && !result.uri.starts_with("sample:")
-        });
-        photos.extend(failed.map(|result| result.uri));
+        for result in page {
+            if result.outcome() == Outcome::Failed
+                && causes.contains(&result.cause())
+                && result.uri != SAMPLE_URI
+            {
+                found.insert(result.cause());
+                photos.push(result.uri);
+            }
+        }
     }
-    let mut key = retry_key(old.id);
+    if photos.is_empty() {
+        return Ok(None);
+    }
+    let (mut spec, mut key) = (retry_spec(old), retry_key(old.id));
     if (photos.len() as u64) < old.failed {
-        causes
-            .iter()
-            .for_each(|cause| key += &format!(" {}", *cause as i32));
+        let value = Vec::from_iter(found.iter().map(|cause| (*cause as i32).to_string())).join(" ");
+        key = format!("{key} {value}");
+        spec.labels.push(Label {
+            key: RETRY_CAUSES_LABEL.into(),
+            value,
+        });
     }
-    Ok((!photos.is_empty()).then(|| Submission {
-        spec: retry_spec(old),
+    let order = Submission {
+        spec,
         photos,
         key: Bytes::from(key),
         trace_id: random_trace_id(),
-    }))
+    };
+    let new = submit(client, &order).await?;
+    Ok(Some((order, new)))
 }
 
 /// The ids of the newest jobs that run this job's failed photos again, at most [`SHOWN_MAX`].

@@ -283,6 +283,13 @@ impl Jobs for Service {
                 call.key = String::from_utf8_lossy(&key).into_owned();
                 call.photos = open.photos.len();
             });
+            if open
+                .spec
+                .as_ref()
+                .is_some_and(|spec| spec.recogniser == "removed")
+            {
+                return Err(tonic::Status::invalid_argument("this version was removed"));
+            }
             let placeable = !world.unplaceable;
             let reply = |fake: &FakeJob, repeated| OpenReply {
                 job: fake.job.id,
@@ -480,10 +487,15 @@ impl Jobs for Service {
 }
 
 /// The fake result of a photo. The recogniser `noop` returns 64 hex digits. For any other recogniser, every third photo
-/// shows an apple, the others milk. A photo with `bad` in its URI is not an image.
+/// shows an apple, the others milk. A photo with `bad` in its URI is not an image, or times out if it is also `slow`.
 fn result_of(fake: &FakeJob, task: u64) -> TaskResult {
     let uri = fake.photos.get(task as usize).cloned().unwrap_or_default();
     let bad = uri.contains("bad");
+    let cause = match (bad, uri.contains("slow")) {
+        (true, true) => Cause::Timeout,
+        (true, false) => Cause::Input,
+        (false, _) => Cause::Unspecified,
+    };
     let label = if task.is_multiple_of(3) { "apple" } else { "milk" };
     let output = if bad {
         "not an image".to_string()
@@ -501,7 +513,7 @@ fn result_of(fake: &FakeJob, task: u64) -> TaskResult {
         task,
         uri,
         outcome: if bad { Outcome::Failed } else { Outcome::Succeeded } as i32,
-        cause: if bad { Cause::Input } else { Cause::Unspecified } as i32,
+        cause: cause as i32,
         output: output.into(),
         given: 7,
         worker: 3,

@@ -318,6 +318,10 @@ pub fn retry_label(job: u64) -> v1::Label {
     }
 }
 
+/// A retry of only some of a job's failed photos has this label. It lists their causes by number, since the names may
+/// not fit into 64 bytes.
+pub const RETRY_CAUSES_LABEL: &str = "retry-causes";
+
 /// The idempotency key of the retry of `job`. All doors use it, so that a job is retried once.
 pub fn retry_key(job: u64) -> String {
     format!("rebound job retry {job}")
@@ -333,7 +337,8 @@ pub fn retry_spec(old: &v1::Job) -> v1::JobSpec {
         .map(|_| v1::job_spec::Deadline::DeadlineInUs(time_us));
     spec.priority_is_default = Some(false);
     let link = retry_label(old.id);
-    spec.labels.retain(|label| label.key != link.key);
+    spec.labels
+        .retain(|label| label.key != link.key && label.key != RETRY_CAUSES_LABEL);
     spec.labels.push(link);
     spec
 }

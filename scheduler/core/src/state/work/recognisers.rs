@@ -20,6 +20,7 @@ mod commands;
 mod trials;
 
 pub use commands::{NewVersion, RecogniserCommand};
+pub use trials::SAMPLE_URI;
 
 /// Stands for all environments where one may be named.
 pub const ALL: &str = "";

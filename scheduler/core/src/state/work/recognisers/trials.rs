@@ -15,7 +15,7 @@ use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, SECOND};
 
 /// The URI of a trial's photo. Workers know the trial by its spec.
-const SAMPLE: &str = "sample:///";
+pub const SAMPLE_URI: &str = "sample:///";
 
 /// So many failed attempts in a row pause a version. By default a photo has three.
 const FAILURES_IN_A_ROW: u32 = 2;
@@ -45,7 +45,7 @@ impl State {
                 max_attempts,
                 ..Spec::default()
             },
-            photos: Photos::of([SAMPLE].into_iter()),
+            photos: Photos::of([SAMPLE_URI].into_iter()),
             close: true,
             ..Open::default()
         };
