@@ -18,7 +18,8 @@ def test_an_idle_cluster_names_a_dead_file_store_and_its_bundle_has_no_secret(
     with SeaweedFS(tmp_path) as store, store.bucket("photos"):
         for name, value in store.environ().items():
             monkeypatch.setitem(ENVIRON, name, value)
-        cluster = new_cluster(config='files.bucket = "s3://photos/rebound/"', workers=0)
+        config = 'files.bucket = "s3://photos/rebound/"\nreports.webhooks = ["https://hooks.example/T0/s3cret"]'
+        cluster = new_cluster(config=config, workers=0)
         token, leader = cluster.token(), cluster.leader()
         assert store.process
         store.process.send_signal(signal.SIGSTOP)
@@ -34,7 +35,7 @@ def test_an_idle_cluster_names_a_dead_file_store_and_its_bundle_has_no_secret(
         assert all("s3://photos" in files[f"server-{server.id}.toml"] for server in cluster.servers)
         for name, text in files.items():
             assert not text.startswith("error"), f"{name}: {text}"
-            assert token not in text and "PRIVATE KEY" not in text, name
+            assert token not in text and "PRIVATE KEY" not in text and "s3cret" not in text, name
 
         store.process.send_signal(signal.SIGCONT)
         until("the alarm ends", lambda: "the file store" not in cluster.attempt("check").stdout, 60, 1)

@@ -119,7 +119,12 @@ impl Host for ThisServer {
     }
 
     fn diagnosis(&self) -> v1::DiagnoseReply {
-        let settings = self.config.to_toml();
+        let mut config = Config::clone(&self.config);
+        // The path of a webhook may be its secret, as with Slack.
+        for url in &mut config.reports.webhooks {
+            *url = Vec::from_iter(url.split('/').take(3)).join("/") + "/…";
+        }
+        let settings = config.to_toml();
         v1::DiagnoseReply {
             settings: settings
                 .lines()
