@@ -82,6 +82,14 @@ patiently grep -qr c5.large /var/lib/rebound/data/prices && passed the server fe
 patiently grep -qr age-encryption /srv/s3/backups && passed the server encrypts a backup
 findmnt /var/lib/rebound && passed the data is on the volume
 [ "$(stat -c %U:%a /var/lib/rebound)" = rebound:700 ] && passed only the server may read it
+server() { systemctl show --value --property="$1" rebound-server; }
+has_signed_after() { [ "$(server WatchdogTimestampMonotonic)" -gt "$1" ]; }
+before=$(server MainPID)
+patiently has_signed_after "$(server WatchdogTimestampMonotonic)" && [ "$(server MainPID)" = "$before" ] \\
+  && passed systemd hears that the server is alive
+kill -STOP "$before"
+timeout 400 tail --pid="$before" -f /dev/null && patiently rebound-admin operator ping \\
+  && passed systemd restarts a server that hangs
 systemctl enable second-boot
 """
 SECOND_BOOT = """
