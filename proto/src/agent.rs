@@ -8,6 +8,12 @@ pub const NOTICE_MARGIN_US: u64 = 15_000_000;
 /// Longest duration that an agent reports, in µs.
 pub const MAX_PACE_US: u64 = 3_600_000_000;
 
+/// Most jobs with delayed photos that a heartbeat names. The leader ignores further ones.
+pub const DELAYED_JOBS_MAX: usize = 64;
+
+/// Most photos whose steps a heartbeat names. The leader ignores further ones.
+pub const UNDERWAY_MAX: usize = 64;
+
 /// How many steps of an attempt an agent times.
 pub const STEPS: usize = 5;
 

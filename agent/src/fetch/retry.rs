@@ -137,19 +137,17 @@ impl Sources {
         let (source, begun, mut pause) = (self.source_of(uri), Instant::now(), PAUSE);
         source.note(&fault);
         delayed.await;
-        let mut cause = Cause::Fetch;
-        for until in [ASK_AFTER.min(self.patience), self.patience].map(|patience| begun + patience) {
-            while Instant::now() < until {
-                let mut wait = pause.mul_f64(rand::rng().random_range(0.75..1.25));
-                if let Outlook::Passing(asked) = fault.outlook {
-                    wait = wait.saturating_add(asked);
-                }
-                sleep(wait.min((begun + self.patience) - Instant::now())).await;
-                pause = (pause * 2).min(PAUSE_MAX);
-                let _turn = source.turns.acquire().await;
-                if source.hangs() && Instant::now() >= until {
-                    break;
-                }
+        let (ask_after, ends) = (ASK_AFTER.min(self.patience), begun + self.patience);
+        let mut asks = begun + ask_after;
+        let cause = loop {
+            let mut wait = pause.mul_f64(rand::rng().random_range(0.75..1.25));
+            if let Outlook::Passing(asked) = fault.outlook {
+                wait = wait.saturating_add(asked);
+            }
+            sleep(wait.min(ends - Instant::now())).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+            let turn = source.turns.acquire().await;
+            if !source.hangs() || Instant::now() < asks {
                 tries += 1;
                 fault = match self.try_once(uri, self.web.space.request(), tries).await {
                     Err(fault) if fault.outlook != Outlook::Lasting => fault,
@@ -160,25 +158,29 @@ impl Sources {
                 };
                 source.note(&fault);
             }
-            // A witness that is gone or has expired still shows that the source answers.
-            let since = Instant::now()
-                .checked_sub(ASK_AFTER.min(self.patience) / 2)
-                .unwrap_or(begun);
-            if self
-                .ask_witness(uri, since)
-                .await
-                .is_err_and(|outlook| outlook != Some(Outlook::Lasting))
-            {
-                cause = Cause::Source;
-                break;
+            drop(turn);
+            if Instant::now() < asks {
+                continue;
+            } else if self.is_down(uri, Instant::now() - ask_after / 2).await {
+                break Cause::Source;
+            } else if Instant::now() >= ends {
+                break Cause::Fetch;
             }
-        }
+            asks = ends;
+        };
         let why = format!(
             "{}; it was tried for {} s",
             fault.failure.message,
             begun.elapsed().as_secs()
         );
         Err(Failure::new(cause, why))
+    }
+
+    /// True if the source of this photo has given none since then, and fails with its witness too. A witness that is gone
+    /// or has expired still shows that the source answers.
+    async fn is_down(&self, uri: &str, since: Instant) -> bool {
+        let answer = self.ask_witness(uri, since).await;
+        answer.is_err_and(|outlook| outlook != Some(Outlook::Lasting))
     }
 
     /// Succeeds if the source of this photo has given another one since then, or does so now. The error is `None` if it

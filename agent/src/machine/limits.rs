@@ -25,12 +25,6 @@ pub const MAX_PACE_US: u64 = rebound_proto::agent::MAX_PACE_US;
 /// one heartbeat.
 pub const MAX_PACES: usize = 64;
 
-/// Maximum number of jobs with delayed photos that a heartbeat names.
-pub const MAX_DELAYED_JOBS: usize = 64;
-
-/// Maximum number of photos whose steps a heartbeat names.
-pub const MAX_UNDERWAY: usize = 64;
-
 /// Maximum number of tasks in a desired set. The agent refuses a larger set.
 pub const MAX_DESIRED_TASKS: usize = 8192;
 

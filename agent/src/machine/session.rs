@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rebound_proto::agent::DELAYED_JOBS_MAX;
 use rebound_proto::v1;
 use rebound_proto::v1::agent_message::Body as Say;
 use rebound_proto::v1::server_message::Body as Heard;
 use serde::{Deserialize, Serialize};
 
 use super::limits::{
-    DEFAULT_RESULT_BYTES, HEARTBEAT_RANGE_US, MAX_CLUSTER_BYTES, MAX_DELAYED_JOBS, MAX_RESULT_BYTES,
-    MIN_SILENCE_US, ORPHAN_FOR_RANGE_US, PROTOCOL, SILENT_HEARTBEATS, SUSPECT_SILENCE_US,
+    DEFAULT_RESULT_BYTES, HEARTBEAT_RANGE_US, MAX_CLUSTER_BYTES, MAX_RESULT_BYTES, MIN_SILENCE_US,
+    ORPHAN_FOR_RANGE_US, PROTOCOL, SILENT_HEARTBEATS, SUSPECT_SILENCE_US,
 };
 use super::pace::Timings;
 use super::{Action, Config, Machine, Now, TaskRange};
@@ -389,7 +390,7 @@ impl Machine {
             fetch_us,
             paces,
             at_risk: self.at_risk,
-            delayed: delayed.take(MAX_DELAYED_JOBS).collect(),
+            delayed: delayed.take(DELAYED_JOBS_MAX).collect(),
             underway: self.timelines.for_heartbeat(work, now.mono_us),
         })));
     }

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use rebound_proto::agent::{STEPS, Step, Steps};
+use rebound_proto::agent::{STEPS, Step, Steps, UNDERWAY_MAX};
 use rebound_proto::v1;
 
 use super::TaskKey;
-use super::limits::MAX_UNDERWAY;
 use super::work::{TaskState, Work};
 
 #[derive(Debug, Default)]
@@ -81,7 +80,7 @@ impl Timelines {
         all.sort_by_key(|(_, timeline)| timeline.began[Step::Fetching as usize]);
         let underway = all
             .into_iter()
-            .take(MAX_UNDERWAY)
+            .take(UNDERWAY_MAX)
             .map(|(task, timeline)| v1::Underway {
                 job: task.job,
                 given: task.fence,

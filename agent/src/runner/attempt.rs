@@ -41,7 +41,7 @@ impl Runner {
         let is_photo = matches!(execution.action, Action::Recognise | Action::RecogniseWith(_));
         loop {
             let seat = self.seat(&execution, is_new).await;
-            let memory = MemoryWatch::begin(manifest).filter(|_| is_photo);
+            let memory = is_photo.then(|| MemoryWatch::begin(manifest)).flatten();
             let mut executed = tokio::select! {
                 executed = self.attempt(&seat, &execution, &loading) => Some(executed),
                 () = &mut stop => None,

@@ -54,7 +54,7 @@ use influx::Influx;
 use recent_load::RecentLoad;
 
 pub use health::crawls::{Awaited, Underway};
-pub use health::failing_workers::FailedPhotos;
+pub use health::failed_photos::FailedPhotos;
 pub use health::servers::{Outlet, SelfTest};
 pub use observe::fleet::fleet;
 pub use observe::tails::Cursors;

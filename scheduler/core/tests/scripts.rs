@@ -42,6 +42,7 @@ scripts! {
         attempts_exhausted
         final_causes
         source_is_down
+        source_is_down_at_a_failover
         refused_by_s3
         too_little_memory
         lost_machines_blame_nobody

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::node::Handle;
 
-/// So many signs of life go out within systemd's time limit.
+/// How many signs of life go out within the time limit that systemd sets.
 const SIGNS: u32 = 4;
 
 /// Returns at once unless systemd watches. While `node` has a replica, each sign waits for its answer. Before that, a

@@ -22,6 +22,8 @@ const THRIFT: u64 = 3;
 const PROBES: (u64, u64) = (15, 50_000);
 /// What the last hour may take if all is broken: machines, and millionths of USD.
 const HOUR_OF_PROBES: (u64, u64) = (8, 100_000);
+/// A schedule keeps its machines through an outage. The dearest small one costs this many millionths of USD an hour.
+const SCHEDULED_HOUR: u64 = 104_000;
 
 /// What a run has seen.
 #[derive(Clone, Debug, Default)]
@@ -83,7 +85,7 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
         let money = if broken[0].symptom == Symptom::Trickles {
             u64::MAX
         } else {
-            HOUR_OF_PROBES.1
+            HOUR_OF_PROBES.1 + case.scheduled() as u64 * SCHEDULED_HOUR
         };
         return check_thrift("an hour of probes", record.probed, (HOUR_OF_PROBES.0, money));
     }
@@ -138,8 +140,8 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
 mod tests {
     #[test]
     fn photos_are_read_while_parts_of_the_cloud_stay_broken() {
-        // In the last, a frozen machine drains. Its timeouts must not look like slow photos.
-        for seed in (1..=6).chain([9_903_045]) {
+        // In the last two, a frozen machine drains. Its timeouts must not look like slow photos.
+        for seed in (1..=6).chain([9_903_045, 8_100_476]) {
             let outcome = super::run(seed, |world| world);
             assert_eq!(outcome.violations, [""; 0], "seed {seed}: {}", outcome.faults);
         }

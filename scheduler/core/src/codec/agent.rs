@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rebound_proto::agent::STEPS;
+use rebound_proto::agent::{DELAYED_JOBS_MAX, STEPS, UNDERWAY_MAX};
 use rebound_proto::compression::decompress;
 use rebound_proto::limits::ATTEMPT_LOG_BYTES_MAX;
 use rebound_proto::v1;
@@ -14,8 +14,7 @@ use crate::event::Verdict;
 use crate::leader::pace::Pace;
 use crate::leader::{Awaited, Cursors, Underway};
 use crate::limits::{
-    CONCURRENCY_MAX, DELAYED_JOBS_MAX, PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX,
-    UNDERWAY_MAX, WORKER_HEARTBEAT,
+    CONCURRENCY_MAX, PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX, WORKER_HEARTBEAT,
 };
 use crate::records::photos::Joined;
 use crate::records::rows::{HEAD_BYTES_MAX, Row, RowsBuilder};

@@ -74,7 +74,7 @@ pub fn avoided(doubts: &Doubts) -> Vec<v1::AvoidedPart> {
 /// Like [`describe_shortage`]. But if no pool is left, it names the failure of the part that has failed most often, and
 /// the setting that may keep photos from other regions.
 pub fn explain_shortage(why: ShortageCause, control: &Control) -> String {
-    match control.doubts.0.iter().rev().max_by_key(|(_, doubt)| doubt.tries) {
+    let cause = match control.doubts.0.iter().rev().max_by_key(|(_, doubt)| doubt.tries) {
         Some((part, doubt)) if why == ShortageCause::AllClosed => {
             let (name, failure) = (describe_part(part), describe_doubt(doubt));
             let setting = match part {
@@ -86,6 +86,11 @@ pub fn explain_shortage(why: ShortageCause, control: &Control) -> String {
             format!("no pool is left, and {name} is avoided: {failure}{setting}")
         }
         _ => describe_shortage(why),
+    };
+    match (why, control.policy.spot, control.policy.on_demand) {
+        (ShortageCause::AllClosed, true, false) => cause + ". The policy has `on_demand = false`",
+        (ShortageCause::AllClosed, false, true) => cause + ". The policy has `spot = false`",
+        _ => cause,
     }
 }
 

@@ -5,7 +5,7 @@
 //! | a server's ways out | [`servers`] | the leader hands over |
 //! | the file store, a source, a worker's set-up | [`blockages`] | photos wait, and one tests |
 //! | a recogniser's memory | [`memory`] | fewer processes, or a larger machine |
-//! | a worker | [`failing_workers`], [`crawls`], [`readers`] | photos go elsewhere, and a bought machine ends |
+//! | a worker | [`streaks`], [`crawls`], [`readers`] | photos go elsewhere, and a bought machine ends |
 //! | a part of the cloud | [`starts`], [`readers`], [`unfit`](mod@unfit) | the policy buys elsewhere |
 //!
 //! Parts of the cloud have three rules:
@@ -19,7 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Leader;
-use crate::command::{AheadReason, Command, NotChosen, Scale, TaskResults};
+use crate::command::{AheadReason, Command, NotChosen, Scale, Spec, TaskResults};
 use crate::event::{Cause, Event};
 use crate::limits::{DOUBT_KEPT_FOR, DOUBT_WORDS_MAX, DOUBTS_MAX};
 use crate::plan::fleet::{Fleet, MINUTE, Unit};
@@ -32,16 +32,18 @@ use crate::version::{BLAME, HEALTH};
 
 pub(crate) mod blockages;
 pub(crate) mod crawls;
-pub(crate) mod failing_workers;
+pub(crate) mod failed_photos;
 mod memory;
 mod readers;
 pub(crate) mod servers;
 mod starts;
+pub(crate) mod streaks;
 mod unfit;
 
-use failing_workers::{FailedPhotos, FailingWorkers, may_be_worker_fault};
-pub(crate) use readers::{TRIES_MAX, Trust};
+use failed_photos::{Attempts, FailedPhotos, Trust, may_be_worker_fault};
+pub(crate) use readers::TRIES_MAX;
 use servers::{Outlet, Servers};
+use streaks::Streaks;
 pub(crate) use unfit::unfit;
 
 /// A machine that has ended still counts as a failure or a success for this many µs.
@@ -135,7 +137,7 @@ pub(crate) struct Health {
     pub starts: starts::Starts,
     pub readers: readers::Readers,
     /// Workers on which photos of some spec keep failing. Such a worker gets no photos of that spec for a while.
-    pub workers: FailingWorkers,
+    pub workers: Streaks,
     /// Photos that failed, and on which workers. Such a photo goes to another worker if one can run it.
     pub failed: FailedPhotos,
     pub servers: Servers,
@@ -170,7 +172,7 @@ impl Health {
         worker: WorkerId,
         report: &mut TaskResults,
     ) -> Option<Command> {
-        if report.cause.is_none() && self.failed.blockages.is_empty() {
+        if report.cause.is_none() && self.failed.blockages.is_empty() && self.workers.of(worker).is_none() {
             return None;
         }
         let (env, job) = state.jobs.get(report.job)?;
@@ -180,6 +182,13 @@ impl Health {
         };
         if !(report.first..report.end()).any(holds) {
             return None;
+        }
+        if report.cause.is_none() {
+            if self.failed.blockages.was_outage(job.spec, report.job, worker) {
+                self.workers.retain(|_| true, |spec| spec != job.spec);
+            } else if !report.steps.last().is_some_and(crawls::was_slow) {
+                self.workers.end_crawl(worker, job.spec);
+            }
         }
         let review = Review {
             state,
@@ -198,15 +207,30 @@ impl Health {
 
     /// Notes the outcomes of attempts that an event reports. `elapsed`: µs since this server started.
     pub fn record(&mut self, state: &State, event: &Event, elapsed: u64) {
-        let spec_of = |job| state.jobs.get(job).map(|(_, job)| job.spec);
-        self.workers.record(event, elapsed, &self.failed, spec_of);
-        self.record_attempt(state, event);
         self.memory.record(state, event);
-        self.failed.record(event);
+        let Some(attempts) = self.failed.record(state, event) else {
+            return;
+        };
+        self.workers.record(&attempts, elapsed);
+        // A photo that has crawled to its end does not show that its worker reads.
+        if attempts.cause.is_some() || !self.workers.crawls(attempts.worker, attempts.spec) {
+            self.readers.record(&attempts, event.at, &mut self.doubts);
+        }
     }
 
     /// Once a second. Returns true if workers may get further photos, and the commands to propose.
     pub fn tick(&mut self, state: &State, now: Time) -> (bool, Vec<Command>) {
+        // After a trial, no further photo of its spec comes with which a worker could clear itself.
+        let may_come = |id| {
+            let is_trial = |spec: &Spec| spec.pushed.is_some_and(|pushed| pushed.is_trial);
+            let has_photos = || state.jobs.unended_specs().any(|unended| unended == id);
+            state
+                .specs
+                .get(id)
+                .is_some_and(|spec| !is_trial(spec) || has_photos())
+        };
+        self.workers
+            .retain(|worker| state.workers.live(worker).is_some(), may_come);
         let is_store_down = self.servers.lacks(&Outlet::StoreReads);
         let frees = self.failed.blockages.tick(state, now, is_store_down);
         let changes = self.memory.tick(state, now).into_iter();
@@ -354,7 +378,12 @@ impl Health {
 
     /// False if the worker's times with a spec may say more about its machine than about the photos.
     pub fn trusts(&self, worker: WorkerId, spec: SpecId) -> bool {
-        self.readers.counts_on(worker, spec) && !self.readers.condemned.contains(&worker)
+        // A worker may begin to drain before a round has judged its failures.
+        let fails = self
+            .workers
+            .of(worker)
+            .is_some_and(|failures| failures.fails(spec));
+        !fails && self.readers.counts_on(worker, spec) && !self.readers.condemned.contains(&worker)
     }
 
     /// Notes the probes of a plan. In an older cluster, also replaces the reasons that older builds cannot read.

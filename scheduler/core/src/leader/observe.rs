@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::leader::health::failing_workers::{FailedPhotos, WorkerFailures};
+use crate::leader::health::failed_photos::FailedPhotos;
+use crate::leader::health::streaks::WorkerFailures;
 use crate::leader::pace::{Pace, credit};
 use crate::limits::{CREDIT_TASKS_MAX, DELAYED_PER_JOB_MAX};
 use crate::plan::PlacementLimits;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Leader;
-use super::health::failing_workers::may_be_worker_fault;
+use super::health::failed_photos::may_be_worker_fault;
 use super::health::unfit;
 use crate::event::{Cause, Event, Fact};
 use crate::plan::fleet::MINUTE;

@@ -36,10 +36,6 @@ pub const TAILS_MAX: usize = 4_096;
 pub const TAILS_PER_WORKER_MAX: usize = 4;
 /// Maximum number of runs whose progress a worker may report in one heartbeat. The leader ignores the rest.
 pub const STARTED_MAX: usize = 8_192;
-/// Maximum number of jobs with delayed photos that a worker may report in one heartbeat. The leader ignores the rest.
-pub const DELAYED_JOBS_MAX: usize = 64;
-/// Maximum number of photos whose steps a worker may report in one heartbeat. The leader ignores the rest.
-pub const UNDERWAY_MAX: usize = 64;
 /// A worker on which this many photos of a job wait for their source gets no more of that job.
 pub const DELAYED_PER_JOB_MAX: u32 = 64;
 /// Cap on the durations in a worker's report of its speed, in µs. It equals the longest time limit of a photo.

@@ -7,7 +7,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::command::{Command, Deadline, ENTRY_VERSION, Entry, Join, Open, SetQuota, Spec, TaskResults};
 use crate::event::Cause;
-use crate::leader::health::failing_workers::{FailedPhotos, FailingWorkers};
+use crate::leader::health::failed_photos::FailedPhotos;
+use crate::leader::health::streaks::Streaks;
 use crate::leader::pace::Pace;
 use crate::leader::{Cursors, ObserveFor, WorkerInfo, observe};
 use crate::limits::{REASSIGN_MARGIN, REASSIGNMENTS_MAX};
@@ -134,7 +135,7 @@ struct Log {
     state: State,
     at: Time,
     failed: FailedPhotos,
-    failing: FailingWorkers,
+    failing: Streaks,
 }
 
 /// An empty state.
@@ -143,7 +144,7 @@ fn log() -> Log {
         state: State::new(),
         at: Time(1_000_000 * SECOND),
         failed: FailedPhotos::default(),
-        failing: FailingWorkers::default(),
+        failing: Streaks::default(),
     }
 }
 
@@ -194,9 +195,9 @@ impl Log {
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
         self.state.take_changes();
         for event in &applied.events {
-            let spec_of = |job| self.state.jobs.get(job).map(|(_, job)| job.spec);
-            self.failing.record(event, self.at.0, &self.failed, spec_of);
-            self.failed.record(event);
+            if let Some(attempts) = self.failed.record(&self.state, event) {
+                self.failing.record(&attempts, self.at.0);
+            }
         }
         applied.reply.expect("a good command")
     }

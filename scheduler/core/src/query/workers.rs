@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::jobs::unknown;
 use super::{Context, Query};
 use crate::leader::WorkerStatus;
-use crate::leader::health::failing_workers::WorkerFailures;
+use crate::leader::health::streaks::WorkerFailures;
 use crate::reply::CommandError;
 use crate::state::past::Lookup;
 use crate::state::work::workers::Worker;

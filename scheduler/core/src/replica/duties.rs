@@ -43,11 +43,6 @@ impl Replica {
         leader.paces.retain(|worker, _| live.live(*worker).is_some());
         leader.cursors.retain(|worker, _| live.live(*worker).is_some());
         leader.losing.retain(|worker| live.live(*worker).is_some());
-        let specs = &self.state.specs;
-        leader.health.workers.retain(
-            |worker| live.live(worker).is_some(),
-            |spec| specs.get(spec).is_some(),
-        );
 
         // Request a plan if a worker's pause after failed photos has just ended. Check the last two ticks, so that the
         // end of a pause may be seen twice but is never missed.

@@ -141,6 +141,15 @@ impl Case {
         usize::from(self.breaks_at > 0)
     }
 
+    /// How many machines the policy's schedules keep at all times.
+    pub fn scheduled(&self) -> usize {
+        self.policy
+            .schedules
+            .iter()
+            .map(|schedule| schedule.at_least as usize)
+            .sum()
+    }
+
     /// The mean time from a launch until the agent joins. The call and the state `pending` take 12 s of it.
     pub fn usual_boot(&self) -> u64 {
         self.boot + 12 * SECOND

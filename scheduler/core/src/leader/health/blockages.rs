@@ -20,6 +20,9 @@ const FREE_PAUSE_MAX: u64 = 30 * SECOND;
 /// S3 refuses a missing photo as it refuses all. A job with fewer photos left than this more likely lacks them.
 const DENIED_PHOTOS_MIN: u64 = 3;
 
+/// The cause of a blockage from before this leader, until its first test. The state does not have the true one.
+pub(crate) const INHERITED: Cause = Cause::Released;
+
 /// For how many µs a job waits. The time in which the leader cannot read the file store does not count for that cause.
 fn patience(cause: Cause) -> u64 {
     match cause {
@@ -34,6 +37,7 @@ pub(crate) fn waiting_for(cause: Cause) -> &'static str {
         Cause::Store => "the cluster's file store fails; its photos wait, and use up no attempt",
         Cause::Source => "the source of its photos is down; one photo tests it from time to time",
         Cause::Denied => "S3 refuses its photos; one photo tests that from time to time",
+        INHERITED => "its photos waited for something under the last leader; one photo tests that again",
         _ => "workers cannot get ready for its photos; one photo tests that from time to time",
     }
 }
@@ -46,6 +50,16 @@ struct BlockedJob {
     next_task: u64,
     /// True once its patience has ended: it is blocked no more, and its failures count.
     is_spent: bool,
+}
+
+impl BlockedJob {
+    fn new(since: Time) -> BlockedJob {
+        BlockedJob {
+            since,
+            next_task: 0,
+            is_spent: false,
+        }
+    }
 }
 
 /// The jobs of one spec that wait for one cause.
@@ -61,8 +75,12 @@ pub(crate) struct Blockage {
     test: Option<(JobId, u64)>,
     /// The live workers that have reported it. The test goes to another one if it can.
     failed_on: BTreeSet<WorkerId>,
+    /// True if there is such another worker. Its machine must stay for the next test.
+    has_untried: bool,
     /// The job of the last failure, and its time.
     last: (JobId, Time),
+    /// On how many purchases in a row it has shown, and when on the last of them.
+    tries: (u32, Time),
 }
 
 impl Blockage {
@@ -111,6 +129,31 @@ pub(crate) struct Blockages {
 }
 
 impl Blockages {
+    /// For a new leader, so that it buys no fleet for photos that wait. A photo that has come back, and has neither
+    /// failed nor been lost or moved, was excused.
+    pub fn inherited(state: &State) -> Blockages {
+        let (mut inherited, now) = (Blockages::default(), state.now());
+        for (&(env, id, task), retry) in state.retries.table.iter() {
+            let was_excused =
+                retry.attempts + retry.losses == 0 && (retry.waiting.is_some() || retry.reassigned == 0);
+            let job = state.jobs.get_in(env, id).filter(|job| {
+                was_excused && job.phase.is_live() && state.jobs.task_end(env, id, task) == TaskEnd::Unended
+            });
+            let Some(job) = job else { continue };
+            let blockage = inherited
+                .all
+                .entry((job.spec, INHERITED))
+                .or_insert_with(|| Blockage {
+                    since: now,
+                    words: format!("`rebound task show {id} {task}` has the last error"),
+                    ..Blockage::default()
+                });
+            blockage.since = blockage.since.min(retry.waiting.unwrap_or(now));
+            blockage.jobs.insert(id, BlockedJob::new(now));
+        }
+        inherited
+    }
+
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
@@ -122,7 +165,7 @@ impl Blockages {
     }
 
     fn of_spec(&self, spec: SpecId) -> impl Iterator<Item = (Cause, &Blockage)> {
-        let all = self.all.range((spec, Cause::Store)..=(spec, Cause::Setup));
+        let all = self.all.range((spec, INHERITED)..=(spec, Cause::Setup));
         all.map(|((_, cause), blockage)| (*cause, blockage))
     }
 
@@ -166,11 +209,26 @@ impl Blockages {
         self.waits_for_store(spec) || self.of_spec(spec).any(stops)
     }
 
+    /// True if the spec's photos have been blocked on [`TRIES_MAX`] purchases in a row, and none was read.
+    pub fn is_everywhere(&self, spec: SpecId) -> bool {
+        self.of_spec(spec)
+            .any(|(_, blockage)| !blockage.others_go_on && blockage.tries.0 >= TRIES_MAX)
+    }
+
+    /// True if a blocked job's success on this worker shows that no worker was at fault.
+    pub fn was_outage(&self, spec: SpecId, job: JobId, worker: WorkerId) -> bool {
+        self.find(spec, job).is_some_and(|(_, blockage)| {
+            blockage.tries.0 >= TRIES_MAX || blockage.failed_on.contains(&worker)
+        })
+    }
+
     /// Takes the photos for which no machine must be bought out of a need. The earliest go first.
     pub fn withhold(&self, state: &State, need: &mut Need) {
         let all = || self.of_spec(need.spec).map(|(_, blockage)| blockage);
         let blocked: u64 = all().map(|blockage| blockage.photos(state)).sum();
-        let tests = all().filter(|blockage| blockage.test.is_some()).count() as u64;
+        let tests = all()
+            .filter(|blockage| blockage.test.is_some() || blockage.has_untried)
+            .count() as u64;
         let free = need.photos().saturating_sub(blocked);
         let wanted = match self.is_stopped(need.spec) {
             true if self.waits_for_store(need.spec) => 0,
@@ -196,6 +254,11 @@ impl Blockages {
                 return false;
             }
         };
+        if self.of(spec, id) == Some(INHERITED) && !self.all.contains_key(&(spec, cause)) {
+            let inherited = self.all.remove(&(spec, INHERITED));
+            self.all
+                .extend(inherited.map(|blockage| ((spec, cause), blockage)));
+        }
         let before = self.all.values_mut().find_map(|blockage| {
             let tests = |(tested, task): &mut (JobId, u64)| {
                 *tested == id && (report.first..report.end()).contains(task)
@@ -218,6 +281,10 @@ impl Blockages {
         blockage.jobs.insert(id, blocked);
         blockage.last = (id, now);
         blockage.failed_on.insert(review.worker);
+        let machine = review.state.machines.of_worker(review.worker);
+        if machine.is_some_and(|(_, machine)| machine.wanted >= blockage.tries.1) {
+            blockage.tries = (blockage.tries.0 + 1, now);
+        }
         let message = String::from_utf8_lossy(report.rows.iter().next().map_or(&[], |row| row.output));
         let line = message.lines().next().unwrap_or_default();
         blockage.words = line.chars().take(DOUBT_WORDS_MAX).collect();
@@ -270,6 +337,12 @@ impl Blockages {
                     .or(is_own.then_some(FREE_PAUSE_MAX))
             });
             let longest = longest.min().unwrap_or(probe_max.max(FREE_PAUSE_MAX));
+            blockage.has_untried = longest == PAUSE_MIN;
+            // A test that hangs on a sick worker must not keep a new one waiting.
+            blockage.test.take_if(|(id, task)| {
+                let run = live(*id).and_then(|(env, _)| state.runs.of_task(env, *id, *task));
+                blockage.has_untried && run.is_some_and(|(_, run)| blockage.failed_on.contains(&run.worker))
+            });
             let pause = (blockage.last.1.0.saturating_sub(blockage.since.0) / 2).clamp(PAUSE_MIN, longest);
             if !is_futile && blockage.test.is_none() && now.0.saturating_sub(blockage.last.1.0) >= pause {
                 blockage.test = blockage.next_test(state);
@@ -285,7 +358,7 @@ impl Blockages {
         if !is_down {
             let is_back = self.need_store.take().is_some();
             self.all
-                .retain(|(_, cause), _| !(is_back && *cause == Cause::Store));
+                .retain(|(_, cause), _| !(is_back && matches!(*cause, Cause::Store | INHERITED)));
             return is_back;
         }
         self.store_failed = now;
@@ -302,11 +375,7 @@ impl Blockages {
             specs.extend((is_upload || is_pushed || blockage.is_some()).then_some(job.spec));
             // Workers have failed too, so the other uploads need not try.
             if let Some(blockage) = blockage.filter(|_| is_upload) {
-                blockage.jobs.entry(id).or_insert(BlockedJob {
-                    since: now,
-                    next_task: 0,
-                    is_spent: false,
-                });
+                blockage.jobs.entry(id).or_insert(BlockedJob::new(now));
             }
         }
         self.need_store = Some(specs);

@@ -65,3 +65,8 @@ pub(crate) fn crawl(state: &State, cursors: &Cursors, running: u32) -> Option<(S
         crawls.then_some((spec, photo))
     })
 }
+
+/// True if the fetch of an attempt with these steps has taken long enough to count as crawling.
+pub(super) fn was_slow(steps: &Steps) -> bool {
+    steps[Step::Fetching as usize].saturating_sub(steps[Step::Fetched as usize]) > VERSION_MS
+}

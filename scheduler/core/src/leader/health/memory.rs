@@ -3,7 +3,6 @@
 //! still fails. Start with [`Memory::review`].
 
 use super::*;
-use crate::command::Spec;
 use crate::event::Fact;
 use crate::policy::Mode;
 use crate::state::work::jobs::TaskEnd;

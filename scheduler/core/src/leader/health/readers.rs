@@ -5,7 +5,6 @@
 //! [`TRIES_MAX`] machines in a row do no better, the photos are at fault, and nobody is distrusted for them any more.
 
 use super::*;
-use crate::event::Fact;
 use crate::state::SessionState;
 use crate::state::work::workers::Worker;
 use crate::types::{JobId, WorkerId};
@@ -24,30 +23,6 @@ const CONDEMNED_AFTER: u64 = 30 * SECOND;
 const PATIENCE: u64 = 10 * MINUTE;
 /// Where all downloads crawl, the next one shows within this many µs.
 const CRAWLS_AGAIN_WITHIN: u64 = 2 * MINUTE;
-
-/// Who may try the failed photos of one spec again, while the cluster can buy another machine.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Trust(
-    /// The workers that are not distrusted. True if they may also take a photo's last attempt.
-    BTreeMap<WorkerId, bool>,
-);
-
-impl Trust {
-    /// True if a photo that has failed `on` these workers may go to `worker`.
-    pub fn allows(
-        &self,
-        state: &State,
-        worker: WorkerId,
-        (job, task): (JobId, u64),
-        on: &[WorkerId],
-    ) -> bool {
-        let name = |id: &WorkerId| state.workers.get(*id).map(|worker| &worker.join.name);
-        let is_second = || on.iter().any(|other| name(other) != name(&worker));
-        self.0
-            .get(&worker)
-            .is_some_and(|is_proven| (*is_proven && is_second()) || !state.is_last_attempt(job, task))
-    }
-}
 
 /// How the photos of one spec fare.
 #[derive(Default)]
@@ -97,56 +72,30 @@ pub(crate) struct Readers {
     pub trust: BTreeMap<SpecId, Trust>,
 }
 
-impl Health {
-    /// Notes the outcome of an attempt, before [`Health::failed`] knows of it.
-    pub(super) fn record_attempt(&mut self, state: &State, event: &Event) {
-        let (worker, tasks, cause) = match event.fact {
-            Fact::Recorded {
-                worker,
-                first,
-                count,
-                cause,
-                ..
-            } => (worker, Some((first, count)), cause),
-            // An excused photo never fails for good, so its second failure must speak for the first machine.
-            Fact::Requeued {
-                worker, task, cause, ..
-            } => (worker, cause.is_excusable().then_some((task, 1)), Some(cause)),
-            _ => return,
-        };
-        let Some((id, (_, job))) = event.job.and_then(|id| Some((id, state.jobs.get(id)?))) else {
-            return;
-        };
+impl Readers {
+    /// Notes attempts that have ended `at` this time.
+    pub(super) fn record(&mut self, attempts: &Attempts, at: Time, doubts: &mut Doubts) {
         // Without a policy that acts there are no rounds, and so no specs here.
-        let Some(health) = self.readers.specs.get_mut(&job.spec) else {
+        let Some(health) = self.specs.get_mut(&attempts.spec) else {
             return;
         };
-        let failed_elsewhere = tasks.is_some_and(|(first, count)| {
-            self.failed
-                .of_tasks(id, first, count)
-                .flatten()
-                .any(|other| *other != worker)
-        });
-        match cause {
-            None => {
-                self.readers.read.insert(worker, event.at);
-                if failed_elsewhere {
-                    health.tries = 0;
-                }
+        let failed_elsewhere = attempts.failed_elsewhere().next().is_some();
+        let Some(cause) = attempts.cause else {
+            self.read.insert(attempts.worker, at);
+            if failed_elsewhere {
+                health.tries = 0;
             }
-            Some(cause) => {
-                if may_be_worker_fault(cause) {
-                    health.troubled = event.at;
-                }
-                if failed_elsewhere {
-                    health.forgive(job.spec, &mut self.doubts);
-                }
-            }
+            return;
+        };
+        if may_be_worker_fault(cause) {
+            health.troubled = at;
+        }
+        // An excused photo never fails for good, so its second failure must speak for the first machine.
+        if failed_elsewhere && (attempts.is_last || cause.is_excusable()) {
+            health.forgive(attempts.spec, doubts);
         }
     }
-}
 
-impl Readers {
     /// False if the photos of this spec need another machine than this worker's.
     pub(super) fn counts_on(&self, worker: WorkerId, spec: SpecId) -> bool {
         let is_stranded = self.trust.contains_key(&spec)
@@ -262,7 +211,12 @@ impl Readers {
         } else if case.workers.iter().any(|(id, _)| case.waits(*id)) {
             (health.crawled, health.troubled) = (Some(round.now), round.now);
         }
-        if round.since(health.troubled) > PATIENCE {
+        // What fails on every machine is no machine's fault, however long it lasts.
+        let crawls_everywhere = health.crawled.is_some() && health.tries >= TRIES_MAX;
+        if crawls_everywhere || case.evidence.failed.blockages.is_everywhere(spec) {
+            (health.tries, health.troubled) = (TRIES_MAX, round.now);
+            case.forgive_all(doubts);
+        } else if round.since(health.troubled) > PATIENCE {
             (health.tries, health.tried) = Default::default();
         }
         let present = case.lower_quartile();
@@ -380,7 +334,7 @@ impl Readers {
 pub(super) struct Evidence<'a> {
     pub leader: &'a Leader,
     pub clock_rate: u64,
-    pub workers: &'a FailingWorkers,
+    pub workers: &'a Streaks,
     pub failed: &'a FailedPhotos,
 }
 
@@ -404,10 +358,17 @@ impl Case<'_> {
             .map_or((0, 0), |failures| failures.streak(self.spec))
     }
 
-    /// True if a download has crawled on a worker, and it has read nothing since.
+    /// True if a download has crawled on a worker, and none has been quick there since.
     fn waits(&self, id: WorkerId) -> bool {
-        let failures = self.evidence.workers.of(id);
-        failures.is_some_and(|failures| failures.crawls(self.spec))
+        self.evidence.workers.crawls(id, self.spec)
+    }
+
+    /// Ends all doubts that photos of this recogniser have raised, also in its trials and under earlier leaders.
+    fn forgive_all(&self, doubts: &mut Doubts) {
+        let recogniser = |spec| Some(&self.round.state.specs.get(spec)?.recogniser);
+        doubts
+            .0
+            .retain(|_, doubt| !doubt.fault.needs_photo() || recogniser(doubt.spec) != recogniser(self.spec));
     }
 
     /// The µs of a photo in a slot of a worker on which none fails.
@@ -460,7 +421,11 @@ impl Case<'_> {
             .first_assigned
             .filter(|_| worker.succeeded == 0)
             .map_or(0, |at| self.round.since(at));
+        // Another worker may be building the gallery. If it does not come, the attempt says so.
+        let cursors = self.evidence.leader.cursors.get(&id);
+        let mut underway = cursors.into_iter().flat_map(|cursors| &cursors.underway);
         let hangs = waited > MINUTE
+            && !underway.any(|photo| photo.awaited == crawls::Awaited::Gallery && photo.fetching_ms() > 0)
             && health.is_slow((waited - MINUTE).saturating_sub(slowest_load(state)))
             && state.runs.specs_of(id).all(|held| held == self.spec)
             && state.runs.held_by(id) > 0;

@@ -2,7 +2,9 @@
 //! [`Leader::broken_parts`].
 
 use super::Trouble;
+use crate::command::ShortageCause;
 use crate::event::Cause;
+use crate::leader::health::blockages::INHERITED;
 use crate::leader::{Awaited, Leader, Outlet};
 use crate::plan::fleet::MINUTE;
 use crate::state::State;
@@ -21,7 +23,19 @@ impl Leader {
             self.crawl(state)
                 .filter(|_| !self.health.servers.lacks(&Outlet::StoreReads)),
         );
+        all.extend(self.old_prices(state, now));
         all
+    }
+
+    /// Old spot prices only cost money, unless nothing can be bought on demand either.
+    fn old_prices(&self, state: &State, now: Time) -> Option<Trouble> {
+        let control = state.control.stored()?;
+        let is_old = now.0.saturating_sub(self.market.heard.0) > control.policy.stale_after;
+        (is_old && control.policy.spot && control.shortage?.0.why == ShortageCause::AllClosed).then(|| Trouble {
+            name: "spot prices are too old",
+            detail: "no spot is bought after the policy's `stale_after`; see `rebound market prices` and the leader's log".into(),
+            is_critical: false,
+        })
     }
 
     fn broken_outlets(&self) -> Vec<Trouble> {
@@ -92,6 +106,7 @@ impl Leader {
                         "S3 refuses photos",
                         "check that they exist and that workers may read the bucket, or cancel the jobs",
                     ),
+                    INHERITED => ("photos wait through an outage", "the new leader tests it again"),
                     _ => ("workers cannot get ready", "see `rebound worker logs`"),
                 };
                 let (photos, age_text, words) = (counted(photos, "photo"), duration(age), &blockage.words);
@@ -118,13 +133,13 @@ impl Leader {
             .filter_map(|(worker, cursors)| Some((worker, cursors.crawl?)));
         let Some((worker, (spec, photo))) = all.max_by_key(|(_, (_, photo))| photo.fetching_ms()) else {
             // One download has just ended, and the next is still young.
-            let crawls = |spec: &SpecId| self.health.readers.worth_buying_for(*spec) == Some(0);
+            let crawls = |spec: &SpecId| self.health.readers.worth_buying_for(*spec).is_some();
             let recogniser = &state
                 .specs
                 .get(state.jobs.unended_specs().find(crawls)?)?
                 .recogniser;
             return trouble(format!(
-                "those for {recogniser} do on every machine; check the bucket"
+                "those for {recogniser} have done so on every machine so far; check the bucket"
             ));
         };
         let what = match photo.awaited {

@@ -10,7 +10,7 @@ use super::offers::ranked_offers;
 use super::shortfall::{late, shortfalls as gaps_of};
 use super::{AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release};
 use crate::limits::DRAINS_PER_PLAN_MAX;
-use crate::plan::fleet::{Fleet, Locality, StoppedSpare, Unit};
+use crate::plan::fleet::{Fleet, Locality, MINUTE, StoppedSpare, Unit};
 use crate::policy::bill::cost;
 use crate::state::Part;
 use crate::state::fleet::machines::EndReason;
@@ -360,10 +360,22 @@ pub fn kept<'a>(now: Time, fleet: &'a Fleet, mix: &Mix, floors: &[Floor]) -> Vec
             && unit.pool.instance_type == mix.instance_type
             && unit.machine.is_some()
             && !unit.leaves
+            && !awaits_verdict(now, fleet, unit)
             && release::idle_too_long(now, fleet, unit).is_some()
             && guard.try_release(unit)
     };
     fleet.units.iter().filter(may_stop).take(lacking).collect()
+}
+
+/// True for ten minutes after photos have failed in a running machine's pool. Another machine shows in that time whether
+/// this one is sick. Stopped, it would escape that verdict, and get the next burst.
+fn awaits_verdict(now: Time, fleet: &Fleet, unit: &Unit) -> bool {
+    fleet.control.doubts.of(&unit.pool).any(|(part, doubt)| {
+        matches!(part, Part::Pool(_))
+            && doubt.fault.needs_photo()
+            && unit.since <= Some(doubt.at)
+            && now.0.saturating_sub(doubt.at.0) < 10 * MINUTE
+    })
 }
 
 /// Stops those of the [`kept`] machines that no photo needs.

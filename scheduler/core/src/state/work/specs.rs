@@ -30,7 +30,7 @@ impl SharedSpec {
         spec
     }
 
-    /// Gives processes what their jobs have asked for, but at least so many MiB.
+    /// Gives processes what their jobs have asked for, but at least `mib` MiB.
     fn raise_memory(&mut self, mib: u32) {
         let stated = self.stated_mib.unwrap_or(self.spec.resources.memory_mib);
         self.spec.resources.memory_mib = stated.max(mib);
@@ -89,7 +89,7 @@ impl Specs {
         }
     }
 
-    /// Gives all specs of a recogniser what their jobs have asked for, but at least so many MiB.
+    /// Gives all specs of a recogniser what their jobs have asked for, but at least `mib` MiB.
     pub(crate) fn raise_memory(&mut self, env: EnvId, recogniser: &str, mib: u32) {
         let all = self.table.range((env, SpecId(0))..=(env, SpecId(u64::MAX)));
         let keys = all.filter(|(_, shared)| shared.spec.recogniser == recogniser);

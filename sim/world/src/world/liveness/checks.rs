@@ -74,14 +74,8 @@ impl World {
         if is_overdue && !(objects && (names_cause || now >= REPAIRED_AT)) {
             return Err(format!("L3: photos are overdue, and check says {text}"));
         }
-        let policy = &run.case.policy;
-        let kept = policy
-            .schedules
-            .iter()
-            .map(|schedule| schedule.at_least as usize)
-            .sum::<usize>();
         // Slow photos or slow starts need up to four spares.
-        let kept = kept + policy.spares.as_ref().map_or(0, |_| 4);
+        let kept = run.case.scheduled() + run.case.policy.spares.as_ref().map_or(0, |_| 4);
         let trials = usize::from(run.case.recogniser == PUSHED);
         let machines = || run.cloud.inner.live().count();
         if run.broken.is_empty() && now < run.case.bursts[0].at && machines() > kept + trials {

@@ -207,15 +207,17 @@ impl World {
         }
         let experience = Experience::of(state, demand);
         let Liveness { cloud, case, .. } = self.liveness();
-        let is_first = std::mem::replace(&mut cloud.sent, sent) == [0; 3];
+        // Prices that never move count as a broken feed. So they rise by a millionth of a dollar each half hour.
+        let (before, rise) = (std::mem::replace(&mut cloud.sent, sent), sent[0] / 30);
+        let are_new = before == [0; 3] || before[0] / 30 < rise;
         let spot = case
             .prices
             .iter()
-            .filter(|(pool, _)| is_first && pool.market == Market::Spot);
+            .filter(|(pool, _)| are_new && pool.market == Market::Spot);
         let report = |(pool, price): (&Pool, &MicroUsd)| ReportedPrice {
             pool: pool.clone(),
             at: now,
-            micros: price.0 as i64,
+            micros: (price.0 + rise) as i64,
             line: 0,
         };
         cloud.tracker.ingest(&spot.map(report).collect::<Vec<_>>(), now);

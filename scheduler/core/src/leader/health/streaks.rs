@@ -1,31 +1,12 @@
-//! Finds workers on which photos fail although they succeed elsewhere, for example because a mount is gone, a
-//! recogniser does not load, or a rule forbids access to the photos. Such photos fail at once, so the worker nearly
-//! always has free slots. Placement fills free slots first, so it would send most photos there, and they would use up
-//! their attempts.
+//! Counts the photos that fail in a row on each worker, for example because a mount is gone. Such photos fail at once,
+//! so the worker always has free slots, and would get most photos.
 //!
-//! Two rules prevent that:
-//!
-//! - A photo that failed on a worker goes to another worker that can run it, if there is one ([`FailedPhotos`]).
-//! - Once [`WORKER_PAUSE_AFTER`] failures of one spec count against a worker, the worker is paused for that spec: it
-//!   gets no such photos for a while, and then a single one as a test ([`FailingWorkers`]).
-//!
-//! A failure counts against the worker when the photo succeeds on another one. A photo with a single attempt is not
-//! tried again: its failure counts if other photos of its spec succeed elsewhere.
-//!
-//! These rules need a second worker. `readers.rs` sees to it that one is bought, and ends sick machines.
+//! A failure counts against the worker when the photo succeeds on another one. After [`WORKER_PAUSE_AFTER`] of these, the
+//! worker gets no photos of the spec for a while, and then a single one as a test. [`readers`] uses the same counts to buy
+//! that other worker, and to end a sick machine. Start with [`Streaks::record`].
 
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-
-use super::Trust;
-use super::blockages::Blockages;
-use crate::event::{Cause, Event, Fact};
-use crate::limits::{FAILED_PHOTOS_MAX, WORKER_PAUSE_AFTER, WORKER_PAUSE_MAX, WORKER_PAUSE_MIN};
-use crate::state::State;
-use crate::types::{JobId, SpecId, WorkerId};
-
-/// A scaling round looks at the first failed photos of at most this many jobs, and at this many of each.
-const SAMPLED: (usize, usize) = (1_000, 16);
+use super::*;
+use crate::limits::{WORKER_PAUSE_AFTER, WORKER_PAUSE_MAX, WORKER_PAUSE_MIN};
 
 /// Failures in a row of photos of one spec on one worker.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,8 +16,7 @@ struct Streak {
     since: u64,
     /// Number of failures.
     count: u32,
-    /// How many of these failures are blamed on the worker. A failure is blamed on it if photos succeed on other
-    /// workers; the module's documentation has the exact rule.
+    /// How many of these failures are blamed on the worker, because photos succeed on other workers.
     proved: u32,
     /// End of the last pause in which the worker gets no photos of the spec, in µs since the leader's server started.
     until: u64,
@@ -72,7 +52,7 @@ impl WorkerFailures {
             .is_some_and(|streak| streak.count >= WORKER_PAUSE_AFTER)
     }
 
-    /// True if a download for this spec has crawled on the worker, and no photo of the spec has succeeded there since.
+    /// True if a download for this spec has crawled on the worker, and no photo of the spec has come quickly there since.
     pub fn crawls(&self, spec: SpecId) -> bool {
         self.0.get(&spec).is_some_and(|streak| streak.crawls)
     }
@@ -97,170 +77,44 @@ impl WorkerFailures {
     }
 }
 
-/// Photos that failed and have not ended, with the workers on which they failed.
-#[derive(Clone, Debug, Default)]
-pub struct FailedPhotos {
-    photos: BTreeMap<(JobId, u64), Vec<WorkerId>>,
-    /// Who may try them again, for each spec for which another machine can be bought.
-    pub(crate) trust: BTreeMap<SpecId, Trust>,
-    /// The jobs that wait because something that they need is down.
-    pub(crate) blockages: Blockages,
-}
-
-impl FailedPhotos {
-    /// For a new leader. The state does not say where a photo has failed, so take the worker with the most failures.
-    pub(crate) fn of(state: &State) -> FailedPhotos {
-        let workers = state.workers.iter_live().filter(|(_, worker)| worker.failed > 0);
-        let on = workers
-            .max_by_key(|(_, worker)| worker.failed)
-            .map_or(WorkerId::default(), |(id, _)| id);
-        let waiting = state
-            .retries
-            .table
-            .iter()
-            .filter(|(_, retry)| retry.attempts > 0 && retry.waiting.is_some());
-        let photos = waiting
-            .take(FAILED_PHOTOS_MAX)
-            .map(|((_, job, task), _)| ((*job, *task), vec![on]));
-        FailedPhotos {
-            photos: photos.collect(),
-            ..FailedPhotos::default()
-        }
-    }
-
-    /// The first failed photos of each job, by spec.
-    pub(crate) fn samples(&self, state: &State) -> BTreeMap<SpecId, Vec<(JobId, u64)>> {
-        let mut all: BTreeMap<SpecId, Vec<_>> = BTreeMap::new();
-        let after = |job: &JobId| {
-            self.photos
-                .range((*job, u64::MAX)..)
-                .next()
-                .map(|((job, _), _)| *job)
-        };
-        for id in std::iter::successors(after(&JobId(0)), after).take(SAMPLED.0) {
-            if let Some((_, job)) = state.jobs.get(id) {
-                let photos = self.photos.range((id, 0)..(id, u64::MAX)).take(SAMPLED.1);
-                all.entry(job.spec)
-                    .or_default()
-                    .extend(photos.map(|(photo, _)| *photo));
-            }
-        }
-        all
-    }
-
-    /// The workers on which a photo has failed.
-    pub fn on(&self, job: JobId, task: u64) -> &[WorkerId] {
-        self.photos.get(&(job, task)).map_or(&[], Vec::as_slice)
-    }
-
-    /// True if there are no such photos.
-    pub fn is_empty(&self) -> bool {
-        self.photos.is_empty()
-    }
-
-    /// The workers on which each of these tasks failed; tasks that never failed are left out.
-    pub(crate) fn of_tasks(&self, job: JobId, first: u64, count: u64) -> impl Iterator<Item = &[WorkerId]> {
-        let last = first.saturating_add(count.saturating_sub(1));
-        let some = self.photos.range((job, first)..=(job, last));
-        some.map(|(_, on)| on.as_slice())
-    }
-
-    /// The last of these tasks that failed on some worker and has not ended.
-    pub fn last_of(&self, job: JobId, tasks: RangeInclusive<u64>) -> Option<u64> {
-        let mut some = self.photos.range((job, *tasks.start())..=(job, *tasks.end()));
-        some.next_back().map(|((_, task), _)| *task)
-    }
-
-    /// Notes what an event reports: photos that failed, or that have ended.
-    pub fn record(&mut self, event: &Event) {
-        let Some(job) = event.job else { return };
-        match &event.fact {
-            Fact::Requeued {
-                worker, task, cause, ..
-            } if may_be_worker_fault(*cause) && self.photos.len() < FAILED_PHOTOS_MAX => {
-                let on = self.photos.entry((job, *task)).or_default();
-                if !on.contains(worker) {
-                    on.push(*worker);
-                }
-            }
-            Fact::Recorded { first, count, .. } => self.forget(job, *first, *count),
-            Fact::Dropped { first, count } => self.forget(job, *first, *count),
-            Fact::JobCancelled { .. } => self.forget(job, 0, u64::MAX),
-            _ => {}
-        }
-    }
-
-    fn forget(&mut self, job: JobId, first: u64, count: u64) {
-        let last = first.saturating_add(count.saturating_sub(1));
-        while let Some(task) = self.last_of(job, first..=last) {
-            self.photos.remove(&(job, task));
-        }
-    }
-}
-
 /// The failures and successes of photos that a leader has seen.
 #[derive(Clone, Debug, Default)]
-pub struct FailingWorkers {
+pub struct Streaks {
     workers: BTreeMap<WorkerId, WorkerFailures>,
     /// When a photo of each spec last succeeded on any worker, in µs since the leader's server started.
     done: BTreeMap<SpecId, u64>,
 }
 
-impl FailingWorkers {
-    /// Notes the successes and failures of photos that an event reports. `before`: the photos that had failed before
-    /// this event.
-    pub fn record(
-        &mut self,
-        event: &Event,
-        elapsed: u64,
-        before: &FailedPhotos,
-        spec_of: impl Fn(JobId) -> Option<SpecId>,
-    ) {
-        let of_photos = matches!(event.fact, Fact::Recorded { .. } | Fact::Requeued { .. });
-        let Some(job) = event.job.filter(|_| of_photos) else {
-            return;
-        };
-        let Some(spec) = spec_of(job) else { return };
-        match &event.fact {
-            Fact::Recorded {
-                worker,
-                first,
-                count,
-                cause: None,
-                ..
-            } => {
-                self.record_success(*worker, spec, elapsed);
-                let on = before.of_tasks(job, *first, *count).flatten();
-                for other in on.filter(|other| *other != worker) {
-                    self.blame(*other, spec, elapsed);
-                }
+impl Streaks {
+    /// `elapsed`: µs since the leader's server started.
+    pub(crate) fn record(&mut self, attempts: &Attempts, elapsed: u64) {
+        let Attempts { worker, spec, .. } = *attempts;
+        if attempts.cause.is_none() {
+            self.record_success(worker, spec, elapsed);
+            attempts
+                .failed_elsewhere()
+                .for_each(|other| self.blame(other, spec, elapsed));
+        } else if attempts.cause.is_some_and(may_be_worker_fault) {
+            self.record_failure(worker, spec, elapsed);
+            // A photo with a single attempt is not tried again. So its failure counts if other photos succeed elsewhere.
+            if attempts.is_last && attempts.failed_on.is_empty() && self.succeeds_elsewhere(worker, spec) {
+                self.blame(worker, spec, elapsed);
             }
-            Fact::Recorded {
-                worker,
-                first,
-                count,
-                cause: Some(cause),
-                ..
-            } if may_be_worker_fault(*cause) => {
-                self.record_failure(*worker, spec, elapsed);
-                // A photo with a single attempt is not tried again. Its failure counts against the worker if other
-                // photos of its spec succeed elsewhere.
-                let is_single = before.of_tasks(job, *first, *count).next().is_none();
-                if is_single && self.succeeds_elsewhere(*worker, spec) {
-                    self.blame(*worker, spec, elapsed);
-                }
-            }
-            Fact::Requeued { worker, cause, .. } if may_be_worker_fault(*cause) => {
-                self.record_failure(*worker, spec, elapsed);
-            }
-            _ => {}
         }
     }
 
     fn record_success(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) {
         self.done.insert(spec, elapsed);
         if let Some(trouble) = self.workers.get_mut(&worker) {
-            trouble.0.remove(&spec);
+            // A photo that has crawled to its end speaks for the recogniser, but not for the line.
+            if trouble.0.remove(&spec).is_some_and(|streak| streak.crawls) {
+                let streak = Streak {
+                    since: elapsed,
+                    crawls: true,
+                    ..Streak::default()
+                };
+                trouble.0.insert(spec, streak);
+            }
             if trouble.0.is_empty() {
                 self.workers.remove(&worker);
             }
@@ -280,6 +134,22 @@ impl FailingWorkers {
         let streak = self.streak(worker, spec, elapsed);
         (streak.crawls, streak.pause) = (true, WORKER_PAUSE_MAX);
         streak.until = elapsed.saturating_add(streak.pause);
+    }
+
+    /// Notes that a photo of the spec has come quickly to the worker.
+    pub fn end_crawl(&mut self, worker: WorkerId, spec: SpecId) {
+        if let Some(streak) = self
+            .workers
+            .get_mut(&worker)
+            .and_then(|trouble| trouble.0.get_mut(&spec))
+        {
+            streak.crawls = false;
+        }
+    }
+
+    /// See [`WorkerFailures::crawls`].
+    pub fn crawls(&self, worker: WorkerId, spec: SpecId) -> bool {
+        self.of(worker).is_some_and(|failures| failures.crawls(spec))
     }
 
     fn record_failure(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) {
@@ -326,7 +196,10 @@ impl FailingWorkers {
 
     /// Forgets workers and specs that are gone.
     pub fn retain(&mut self, is_live: impl Fn(WorkerId) -> bool, is_known: impl Fn(SpecId) -> bool) {
-        self.workers.retain(|worker, _| is_live(*worker));
+        self.workers.retain(|worker, trouble| {
+            trouble.0.retain(|spec, _| is_known(*spec));
+            is_live(*worker) && !trouble.0.is_empty()
+        });
         self.done.retain(|spec, _| is_known(*spec));
     }
 
@@ -338,75 +211,42 @@ impl FailingWorkers {
     }
 }
 
-/// True for causes of failure that may be the worker's fault. Other causes are never blamed on the worker: a damaged
-/// photo fails everywhere, and some failures come from the cluster's own decisions.
-pub(crate) fn may_be_worker_fault(cause: Cause) -> bool {
-    match cause {
-        Cause::Fetch | Cause::Crashed | Cause::Timeout | Cause::Recogniser | Cause::Released => true,
-        Cause::Source | Cause::Denied | Cause::Setup => true,
-        // Servers pass the store's files on if a worker cannot reach it, and memory has its own remedy.
-        Cause::Store | Cause::Memory => false,
-        Cause::Input
-        | Cause::ResultTooLarge
-        | Cause::WorkerLost
-        | Cause::Quarantined
-        | Cause::TakenBack
-        | Cause::Dropped => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{EnvId, Fence, SECOND, Time, TraceId};
 
     const SPEC: SpecId = SpecId(7);
     const BAD: WorkerId = WorkerId(1);
     const GOOD: WorkerId = WorkerId(2);
 
-    const JOB: JobId = JobId(3);
-
     /// What a leader remembers of failed photos, and how many µs ago its server started.
     #[derive(Default)]
     struct FailureHistory {
-        failing: FailingWorkers,
-        failed: FailedPhotos,
+        failing: Streaks,
+        failed_on: BTreeMap<u64, Vec<WorkerId>>,
         elapsed: u64,
     }
 
     impl FailureHistory {
-        fn note(&mut self, fact: Fact) {
-            let event = Event {
-                index: 1,
-                at: Time(self.elapsed),
-                env: EnvId(1),
-                job: Some(JOB),
-                trace: TraceId::default(),
-                fact,
+        fn note(&mut self, worker: WorkerId, task: u64, cause: Option<Cause>, is_last: bool) {
+            let on = self.failed_on.entry(task).or_default();
+            let attempts = Attempts {
+                worker,
+                spec: SPEC,
+                cause,
+                is_last,
+                failed_on: on.clone(),
             };
-            self.failing
-                .record(&event, self.elapsed, &self.failed, |_| Some(SPEC));
-            self.failed.record(&event);
+            on.push(worker);
+            self.failing.record(&attempts, self.elapsed);
         }
 
         fn fails(&mut self, worker: WorkerId, task: u64) {
-            self.note(Fact::Requeued {
-                worker,
-                task,
-                fence: Fence(1),
-                cause: Cause::Fetch,
-                not_before: Time(0),
-            });
+            self.note(worker, task, Some(Cause::Fetch), false);
         }
 
         fn ends(&mut self, worker: WorkerId, task: u64, cause: Option<Cause>) {
-            self.note(Fact::Recorded {
-                worker,
-                first: task,
-                count: 1,
-                fence: Fence(1),
-                cause,
-            });
+            self.note(worker, task, cause, true);
         }
 
         fn is_paused(&self, worker: WorkerId) -> bool {
@@ -465,7 +305,6 @@ mod tests {
         }
         history.failing.retain(|worker| worker == GOOD, |_| false);
         assert!(history.failing.of(BAD).is_none() && history.failing.done.is_empty());
-        assert!(history.failed.is_empty());
     }
 
     #[test]
