@@ -18,7 +18,7 @@ def test_an_idle_cluster_names_a_dead_file_store_and_its_bundle_has_no_secret(
     with SeaweedFS(tmp_path) as store, store.bucket("photos"):
         for name, value in store.environ().items():
             monkeypatch.setitem(ENVIRON, name, value)
-        config = 'files.bucket = "s3://photos/rebound/"\nreports.webhooks = ["https://hooks.example/T0/s3cret"]'
+        config = 'files.bucket = "s3://photos/rebound/"\nreports.webhooks = ["https://hooks.example/T0/s3cret/"]'
         cluster = new_cluster(config=config, workers=0)
         token, leader = cluster.token(), cluster.leader()
         assert store.process
