@@ -138,10 +138,13 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
 
 #[cfg(test)]
 mod tests {
+    /// In the first two, a frozen machine drains. Its timeouts must not look like slow photos. In the last, EC2 refuses
+    /// only the leader, and its successor must not avoid the region for that.
+    const ONCE_FAILED: [u64; 3] = [9_903_045, 8_100_476, 8_200_229];
+
     #[test]
     fn photos_are_read_while_parts_of_the_cloud_stay_broken() {
-        // In the last two, a frozen machine drains. Its timeouts must not look like slow photos.
-        for seed in (1..=6).chain([9_903_045, 8_100_476]) {
+        for seed in (1..=6).chain(ONCE_FAILED) {
             let outcome = super::run(seed, |world| world);
             assert_eq!(outcome.violations, [""; 0], "seed {seed}: {}", outcome.faults);
         }

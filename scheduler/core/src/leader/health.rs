@@ -151,9 +151,16 @@ pub(crate) struct Health {
 impl Health {
     /// Goes on from the doubts of the last leader.
     pub fn of(state: &State, servers: Servers) -> Health {
-        let doubts = state.control.get().doubts;
+        let mut doubts = state.control.get().doubts;
+        let proposed = (doubts.clone(), Time(0));
+        // Calls that failed on another server's way out say nothing about the cloud.
+        if servers.another_lacks_cloud() {
+            doubts
+                .0
+                .retain(|_, doubt| !matches!(doubt.fault, Fault::Refused | Fault::Unanswered));
+        }
         let mut health = Health {
-            proposed: (doubts.clone(), Time(0)),
+            proposed,
             doubts,
             failed: FailedPhotos::of(state),
             servers,
@@ -438,6 +445,17 @@ impl Doubts {
         for part in Part::all_of(failure.pool).filter(is_suspect) {
             if !is_explained || self.0.contains_key(&part) || matches!(part, Part::Pool(_)) {
                 self.blame_part(round, part, failure);
+            }
+        }
+    }
+
+    /// A probe has found its pool dry, so the next one must take another. It is due at once for the parts about which
+    /// this one has told nothing.
+    fn probe_elsewhere(&mut self, round: Round, failure: &Failure) {
+        self.blame_part(round, Part::Pool(failure.pool.clone()), failure);
+        for (part, doubt) in &mut self.0 {
+            if part.covers(failure.pool) && doubt.fault != Fault::Dry {
+                doubt.retry = round.now;
             }
         }
     }

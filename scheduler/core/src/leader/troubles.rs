@@ -154,7 +154,12 @@ impl Leader {
             Status::Broken(_) => true,
             Status::Paused => {
                 let trial = state.jobs.get_in(version.trial.0, version.trial.1);
-                trial.is_some_and(|trial| since(trial.opened) > MINUTE)
+                // A store that is down or crawls has its own alarm.
+                trial.is_some_and(|trial| {
+                    since(trial.opened) > MINUTE
+                        && !self.health.failed.blockages.waits_for_store(trial.spec)
+                        && self.health.readers.worth_buying_for(trial.spec).is_none()
+                })
             }
             Status::OnTrial | Status::Ready => false,
         };

@@ -81,6 +81,12 @@ impl Servers {
             .is_some_and(|test| test.broken.contains_key(outlet))
     }
 
+    /// True if another server cannot launch machines in a region in which the leader can.
+    pub fn another_lacks_cloud(&self) -> bool {
+        let mut broken = self.tests.values().flat_map(|test| test.broken.keys());
+        broken.any(|outlet| matches!(outlet, Outlet::Cloud(_)) && !self.lacks(outlet))
+    }
+
     /// Each broken way with its servers and an error, the leader's if it has one.
     pub fn broken(&self) -> BTreeMap<&Outlet, (Vec<ReplicaId>, &str)> {
         let mut all: BTreeMap<_, (Vec<_>, &str)> = BTreeMap::new();

@@ -16,6 +16,7 @@ const SETTLES_IN: u64 = 15 * SECOND;
 /// run dry all the time, and close by themselves.
 const DRY_POOLS: usize = 8;
 const DRY_WITHIN: u64 = 20 * SECOND;
+const NO_CAPACITY: &str = "InsufficientInstanceCapacity";
 /// A spot machine is taken back early if that happens before its first photo, and within this time of its launch, in µs.
 const EARLY: u64 = 10 * MINUTE;
 /// Most probes without an answer in one region. Each keeps its money reserved until a list settles it.
@@ -67,17 +68,18 @@ impl Health {
                     );
                 }
                 (Some(ClosureReason::Capacity), _) => {
+                    if launch.is_probe() {
+                        self.doubts
+                            .probe_elsewhere(round, &failure(Fault::Dry, NO_CAPACITY));
+                    }
                     for part in Part::all_of(&pool) {
                         let (pools, at) = dry.entry(part.clone()).or_default();
                         pools.insert(pool.clone());
                         *at = round.now;
                         if pools.len() >= DRY_POOLS {
                             pools.clear();
-                            self.doubts.blame_part(
-                                round,
-                                part,
-                                &failure(Fault::Dry, "InsufficientInstanceCapacity"),
-                            );
+                            self.doubts
+                                .blame_part(round, part, &failure(Fault::Dry, NO_CAPACITY));
                         }
                     }
                 }
@@ -311,4 +313,76 @@ fn given_up(
                     || (is_capped && times >= tries.into())
             });
     ends.map(|(_, (id, ..))| id.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Sizing;
+    use crate::state::{Choice, LaunchSpec};
+    use crate::types::{Market, MicroUsd};
+
+    #[test]
+    fn a_probe_that_finds_its_pool_dry_is_followed_at_once_by_one_elsewhere() {
+        let (state, policy, region) = (
+            State::new(),
+            BuyingPolicy::default(),
+            Part::Region("eu-west-1".into()),
+        );
+        let choice = Choice {
+            zone_id: "euw1-az1".into(),
+            instance_type: "c6i.large".into(),
+            vcpus: 2,
+            price: MicroUsd(1),
+            bound: MicroUsd(1),
+        };
+        let wanted = LaunchSpec {
+            region: "eu-west-1".into(),
+            market: Market::Spot,
+            choices: vec![choice.clone()],
+            count: 1,
+            template: 0,
+            is_private: false,
+        };
+        let (mut health, pool) = (Health::default(), wanted.pool(&choice));
+        let mut answer = |now, ahead, why| {
+            let launch = Launch {
+                wanted: wanted.clone(),
+                at: now,
+                not_after: now,
+                settled: None,
+                machines: 0,
+                reason: Sizing {
+                    ahead,
+                    ..Sizing::default()
+                },
+            };
+            let answer = Settled {
+                launch: LaunchId(1),
+                outcome: Outcome::Answered { got: 0 },
+                started: Vec::new(),
+                lacked: vec![(pool.zone_id.clone(), pool.instance_type.clone(), why)],
+            };
+            health.record_answer(
+                Round {
+                    state: &state,
+                    policy: &policy,
+                    now,
+                },
+                &launch,
+                &answer,
+            );
+            (
+                health.doubts.0[&region].retry <= now,
+                health.doubts.suspicion(&pool),
+            )
+        };
+        let (is_due, suspicion) = answer(Time(SECOND), None, ClosureReason::Refused);
+        assert!(!is_due);
+        let probe = Some(AheadReason::Probe(region.clone()));
+        assert_eq!(
+            answer(Time(2 * SECOND), probe, ClosureReason::Capacity),
+            (true, suspicion + 1)
+        );
+    }
 }

@@ -101,7 +101,10 @@ impl World {
             }
             return Ok(false);
         }
-        if now < run.ended_at + AT_REST {
+        // Photos that trickle in may all have ended before the repair.
+        let is_repaired = run.broken.iter().any(Breakage::stops_all);
+        let calm_from = run.ended_at.max(if is_repaired { REPAIRED_AT } else { 0 });
+        if now < calm_from + AT_REST {
             return Ok(false);
         }
         if objects {
@@ -113,7 +116,7 @@ impl World {
             };
         }
         let is_at_rest = machines() <= kept && run.cloud.bought(&run.case, now - AT_REST..now).0 == 0;
-        if !is_at_rest && now > run.ended_at + RESTS_WITHIN {
+        if !is_at_rest && now > calm_from + RESTS_WITHIN {
             return Err(format!(
                 "L2: the fleet does not come to rest; it has {} machines",
                 machines()
