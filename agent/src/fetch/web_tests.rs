@@ -382,7 +382,7 @@ async fn a_photo_gets_the_blame_only_while_its_source_gives_another() {
     let place = serve(|path| {
         match (
             path.contains("good") && !IS_DOWN.load(Ordering::Relaxed),
-            path.contains("403"),
+            path.contains("forbidden"),
         ) {
             (true, _) => ok("photo"),
             (false, true) => status("403 Forbidden"),
@@ -400,7 +400,7 @@ async fn a_photo_gets_the_blame_only_while_its_source_gives_another() {
         let loaded = sources.load(&uri, sources.web.space.request(), async {}).await;
         loaded.err().map(|failure| failure.cause)
     };
-    for (key, when_down) in [("503", Cause::Source), ("403", Cause::Denied)] {
+    for (key, when_down) in [("busy", Cause::Source), ("forbidden", Cause::Denied)] {
         IS_DOWN.store(false, Ordering::Relaxed);
         assert_eq!(cause(&format!("good-{key}")).await, None);
         assert_eq!(cause(key).await, Some(Cause::Fetch));
