@@ -71,10 +71,10 @@ pub const NEEDS: [(Scope, &[Symptom]); 16] = {
         (Scope::Gallery, &[Refuses, Hangs]),
         (Scope::Process, &[Leaks, Wears]),
         (Scope::Process, &[Outgrows]),
-        (Scope::Market, &[Taken]),
+        (Scope::Market, &[Noticed, Noticed, Taken]),
         (Scope::Machine, &[Trickles]),
         (Scope::Machine, &[Cut, Unready]),
-        (Scope::Zone, &[Trickles, Cut, Unready, Taken]),
+        (Scope::Zone, &[Trickles, Cut, Unready, Taken, Noticed]),
     ]
 };
 
@@ -99,8 +99,10 @@ pub enum Symptom {
     Freezes,
     /// Photos take ten times as long.
     Crawls,
-    /// Spot machines are taken back while they boot.
+    /// Spot machines are taken back while they boot, without notice.
     Taken,
+    /// Spot machines get their notice while they boot, and go two minutes later.
+    Noticed,
     /// A download takes twenty minutes.
     Trickles,
     /// The photos' source cannot be reached from there.
@@ -113,6 +115,13 @@ pub enum Symptom {
     Wears,
     /// A process needs more memory than its job says.
     Outgrows,
+}
+
+impl Symptom {
+    /// True if spot machines never get to work.
+    pub fn ends_spot(self) -> bool {
+        matches!(self, Symptom::Taken | Symptom::Noticed)
+    }
 }
 
 /// One part that is broken.
@@ -190,7 +199,7 @@ impl Breakage {
             Scope::Pool => *pool == self.pool,
             Scope::Family => family(&pool.instance_type) == family(&self.pool.instance_type),
             Scope::Zone => pool.zone_id == self.pool.zone_id,
-            Scope::Market if self.symptom == Symptom::Taken => pool.market == Market::Spot,
+            Scope::Market if self.symptom.ends_spot() => pool.market == Market::Spot,
             Scope::Market => pool.market == self.pool.market,
             Scope::Region => pool.region == self.pool.region,
             scope => scope == Scope::All,

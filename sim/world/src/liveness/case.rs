@@ -107,7 +107,7 @@ impl Case {
         }
         let offered = need.map_or(RECOGNISER, |_| READER);
         let (mut policy, options) = policy(&mut rng.branch("policy"), offered);
-        policy.on_demand |= need.is_some() && symptom == Symptom::Taken;
+        policy.on_demand |= need.is_some() && symptom.ends_spot();
         let needs_three = matches!(need, Some((Scope::Leader(_) | Scope::Servers(_), _)));
         Case {
             need,

@@ -53,6 +53,9 @@ pub(crate) enum Step {
     Called((u64, u64, CallId), Box<CloudCall>),
     Answered((u64, u64, CallId), Box<CloudOutcome>),
     Boots(InstanceId),
+    /// A spot machine is halfway through its boot.
+    MayGetNotice(InstanceId),
+    Reclaimed(InstanceId),
 }
 
 /// How far the photos of a burst are.
@@ -181,6 +184,8 @@ impl World {
                 );
             }
             Step::Boots(machine) => self.boot(&machine),
+            Step::MayGetNotice(machine) => self.give_notice(machine),
+            Step::Reclaimed(machine) => self.take_back(&machine),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use rebound_core::cloud::{MachineNotice, NoticeKind};
 use rebound_core::plan::quota::{QuotaId, VcpuQuota};
 use rebound_core::replica::Input;
 use rebound_core::state::ClosureReason;
@@ -12,6 +13,7 @@ use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::on_demand::Listed;
 use rebound_pricer::tracker::{MarketSetup, MarketTracker};
 use rebound_sim::cloud::{Behaviour, SimCloud};
+use rebound_sim::play::market::NOTICE;
 
 use super::*;
 use crate::agents::Agent;
@@ -255,6 +257,14 @@ impl World {
                 // A machine that was stopped has its disk ready.
                 let boot = if machine.ran.is_empty() { boot } else { boot / 3 };
                 steps.push((machine.runs + boot, Step::Boots(id.clone())));
+                if machine.pool.market == Market::Spot
+                    && run
+                        .broken
+                        .iter()
+                        .any(|breakage| breakage.symptom == Symptom::Noticed)
+                {
+                    steps.push((machine.runs + boot / 2, Step::MayGetNotice(id.clone())));
+                }
             }
         }
         let off = cloud
@@ -265,6 +275,33 @@ impl World {
         }
         for (at, step) in steps {
             self.schedule_at(at, SimEvent::Liveness(step));
+        }
+    }
+
+    /// Tells the leader that the cloud will take a machine back, as the queue of EC2's events does.
+    pub(super) fn give_notice(&mut self, machine: InstanceId) {
+        let (now, run) = (self.now, self.liveness());
+        if !run.symptoms_of(now, &machine).contains(&Symptom::Noticed) {
+            return;
+        }
+        let notice = MachineNotice {
+            region: run.cloud.inner.instances[&machine].pool.region.clone(),
+            machine: machine.clone(),
+            what: NoticeKind::TakenBack(wall(now + NOTICE)),
+        };
+        if let Some(leader) = self.leader() {
+            self.input(leader, self.host(leader).epoch, Input::MachineNotice(notice));
+        }
+        self.schedule_after(NOTICE, SimEvent::Liveness(Step::Reclaimed(machine)));
+    }
+
+    pub(super) fn take_back(&mut self, machine: &InstanceId) {
+        let (now, cloud) = (self.now, &mut self.liveness().cloud);
+        if cloud.inner.instances[machine].is_on() {
+            cloud.inner.reclaim(now, machine);
+        }
+        if let Some(agent) = cloud.agents.remove(machine) {
+            self.remove_agent(agent);
         }
     }
 
