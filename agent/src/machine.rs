@@ -53,6 +53,7 @@ use pace::Timings;
 pub use photos::Uri;
 pub use session::SavedSession;
 use session::{LinkState, Session};
+pub use slots::places;
 use steps::Timelines;
 use work::Work;
 

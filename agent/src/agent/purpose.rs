@@ -4,7 +4,7 @@ use rebound_proto::v1;
 use tracing::info;
 
 use super::Agent;
-use crate::machine::{Failure, NOOP, TaskKey};
+use crate::machine::{Failure, NOOP, TaskKey, places};
 
 /// With this task, a worker claims the files of its machine's purpose.
 const PURPOSE: TaskKey = TaskKey {
@@ -26,7 +26,10 @@ impl Agent {
                 phases.end(|times| &mut times.version_us);
             }
             let load = async {
-                if runner.load_ahead(&version, spec, places(machine, spec)).await {
+                if runner
+                    .load_ahead(&version, spec, places(spec, &machine) as usize)
+                    .await
+                {
                     phases.end(|times| &mut times.model_us);
                 }
             };
@@ -59,18 +62,4 @@ impl Agent {
             }
         });
     }
-}
-
-/// For how many photos of a spec the machine has the resources.
-fn places(machine: v1::Resources, spec: &v1::Spec) -> usize {
-    let takes = spec.resources.unwrap_or_default();
-    let each = [
-        machine.milli_cpu.checked_div(takes.milli_cpu),
-        machine.memory_mib.checked_div(takes.memory_mib),
-        machine.gpus.checked_div(takes.gpus),
-    ];
-    each.into_iter()
-        .flatten()
-        .min()
-        .map_or(usize::MAX, |places| places as usize)
 }

@@ -39,6 +39,15 @@ fn amounts(resources: &v1::Resources) -> [u64; 3] {
     [resources.milli_cpu, resources.memory_mib, resources.gpus].map(u64::from)
 }
 
+/// For how many photos of a spec a machine has the resources.
+pub fn places(spec: &v1::Spec, have: &v1::Resources) -> u64 {
+    let needs = amounts(&spec.resources.unwrap_or_default()).into_iter();
+    let each = needs
+        .zip(amounts(have))
+        .filter_map(|(need, have)| have.checked_div(need));
+    each.min().unwrap_or(u64::MAX)
+}
+
 impl Slots {
     pub fn new(count: u32) -> Slots {
         Slots {
@@ -127,14 +136,7 @@ impl Slots {
 
     /// How many photos of a spec can run at a time on a machine with the resources `have`.
     pub fn parallel(&self, spec: &v1::Spec, have: &v1::Resources) -> u32 {
-        let needs = amounts(&spec.resources.unwrap_or_default())
-            .into_iter()
-            .zip(amounts(have));
-        let fit = needs
-            .filter_map(|(need, have)| have.checked_div(need))
-            .min()
-            .unwrap_or(u64::MAX);
-        fit.clamp(1, self.slots.len() as u64) as u32 * spec.concurrency.max(1)
+        places(spec, have).clamp(1, self.slots.len() as u64) as u32 * spec.concurrency.max(1)
     }
 
     /// Whether a task fits beside the running ones. `need` is what the task requires, `have` the machine's total

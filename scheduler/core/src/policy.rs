@@ -215,9 +215,8 @@ pub struct BuyingPolicy {
     /// While the cluster has machines, it buys more only if the throughput that it lacks is at least this share of its
     /// machines' throughput, in thousandths. `is_time` in `plan/capacity/shortfall.rs` lists the exceptions.
     pub grown: u32,
-    /// A wait in µs. Once this time has passed since the last launch, the cluster buys below the threshold `grown` in
-    /// two cases: no work has arrived for this long, or another wait of this length would raise the number of machines
-    /// needed by over 10 %.
+    /// A wait in µs. Once this time has passed since the last launch, the cluster buys below the threshold `grown` if
+    /// no work has arrived for this long.
     pub again: u64,
     /// When a spot pool is too expensive; `None`: never.
     pub threshold: Option<Threshold>,

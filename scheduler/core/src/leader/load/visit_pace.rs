@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::command::Spec;
 use crate::limits::URGENT_PHOTOS_MAX;
 use crate::plan::fleet::{Expected, Fleet, Unit, VisitLoad};
 use crate::plan::market::Speed;
@@ -104,12 +103,8 @@ impl VisitPace {
 
     /// Computes [`VisitLoad::own`]. A worker that has had no such photos counts like the market's middle machine.
     fn own_rate(&mut self, state: &State, fleet: &Fleet, Expected { env, recogniser, .. }: &Expected) -> u64 {
-        let asked = Spec {
-            recogniser: recogniser.clone(),
-            ..Spec::default()
-        };
         let rate = |unit: &Unit| {
-            let (id, spec) = (unit.worker?, state.complete_spec(*env, &asked, None).ok()?);
+            let (id, spec) = (unit.worker?, state.spec_named(*env, recogniser)?);
             let join = &state.workers.get(id)?.join;
             if !join.has_recogniser(&spec) || !state.allows(*env, &join.pool.region) {
                 return None;

@@ -4,7 +4,6 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::command::Spec;
 use crate::leader::health::{Health, unfit};
 use crate::leader::pace::Pace;
 use crate::limits::{BILLED_MIN, EXPECTED_MAX, PROFILE_MARGIN};
@@ -109,11 +108,7 @@ fn expected(state: &State, now: Time, market: &MarketView) -> Vec<Expected> {
     let one = |(env, recogniser): (EnvId, &str)| {
         let rule = state.rule(env);
         let is_spent = rule.is_some_and(|rule| rule.day > 0 && state.spent_by(env, now) >= rule.day);
-        let asked = Spec {
-            recogniser: recogniser.to_owned(),
-            ..Spec::default()
-        };
-        state.complete_spec(env, &asked, None).ok()?;
+        state.spec_named(env, recogniser)?;
         (!is_spent && state.sleep_of(env).is_none()).then(|| Expected {
             env,
             recogniser: recogniser.to_owned(),

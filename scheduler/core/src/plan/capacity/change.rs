@@ -65,7 +65,7 @@ pub(super) fn choose(
             && fleet.control.brake.is_none()
             && !change.replaces.iter().any(|unit| is_gone(unit))
         {
-            scale.buy = within_caps(now, fleet, change.buy);
+            scale.buy = cut_to_caps(now, fleet, change.buy);
             scale
                 .buy
                 .retain(|buy| is_enough(now, fleet, floors, buy, &change.replaces));
@@ -86,7 +86,7 @@ pub(super) fn choose(
 }
 
 /// What the caps leave of these launches, as this version of the cluster can record it.
-fn within_caps(now: Time, fleet: &Fleet, buys: Vec<Buy>) -> Vec<Buy> {
+fn cut_to_caps(now: Time, fleet: &Fleet, buys: Vec<Buy>) -> Vec<Buy> {
     if buys.is_empty() {
         return buys;
     }
@@ -107,28 +107,15 @@ fn within_caps(now: Time, fleet: &Fleet, buys: Vec<Buy>) -> Vec<Buy> {
 }
 
 /// False if a launch would be in vain, because the first machine that it replaces would have to stay beside it.
-fn is_enough(
-    now: Time,
-    fleet: &Fleet,
-    floors: &[Floor],
-    Buy { wanted, reason }: &Buy,
-    replaces: &[&Unit],
-) -> bool {
-    let (Some(old), Some(choice)) = (replaces.first(), wanted.choices.first()) else {
+fn is_enough(now: Time, fleet: &Fleet, floors: &[Floor], buy: &Buy, replaces: &[&Unit]) -> bool {
+    let Some(old) = replaces.first() else {
         return true;
     };
-    let new = Unit::coming(
-        &fleet.market,
-        &fleet.needs,
-        &wanted.pool(choice),
-        now,
-        choice.price,
-    );
-    let mut after = without(fleet, &[old]);
-    after
-        .units
-        .extend(std::iter::repeat_n(new, wanted.count as usize));
-    (wanted.count >= reason.machines || replaces.len() > 1)
+    // The old machine stays until the new ones work.
+    let mut at_once = buy.clone();
+    at_once.reason.ready_in = 0;
+    let after = with(now, without(fleet, &[old]), &[at_once]);
+    (buy.wanted.count >= buy.reason.machines || replaces.len() > 1)
         && floors.iter().all(|floor| floor::is_met(&after, floor))
         && shortfalls(now, &after).is_empty()
 }
@@ -156,4 +143,16 @@ pub(super) fn without(fleet: &Fleet, gone: &[&Unit]) -> Fleet {
     rest.units
         .retain(|unit| gone.iter().all(|other| other.machine != unit.machine));
     rest
+}
+
+/// The fleet with the machines of these launches, as requested but not yet ready.
+pub(super) fn with(now: Time, mut fleet: Fleet, buys: &[Buy]) -> Fleet {
+    for Buy { wanted, reason } in buys {
+        if let Some(choice) = wanted.choices.first() {
+            let (pool, ready) = (wanted.pool(choice), Time(now.0.saturating_add(reason.ready_in)));
+            let unit = Unit::coming(&fleet.market, &fleet.needs, &pool, ready, choice.price);
+            fleet.units.extend(vec![unit; wanted.count as usize]);
+        }
+    }
+    fleet
 }

@@ -1,13 +1,13 @@
-//! Turns numbers of machines in pools into the launches that ask the cloud for them. Start with [`groups`].
+//! Turns numbers of machines in pools into the launches that ask the cloud for them. Start with [`purchases`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::headroom::Headroom;
 use super::offers::Offer;
 use super::spread::CostLimit;
 use super::{AheadReason, Buy, Sizing};
-use crate::limits::{CHOICES_PER_LAUNCH_MAX, MACHINES_PER_LAUNCH_MAX};
+use crate::limits::{CHOICES_PER_LAUNCH_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_PER_LAUNCH_MAX};
 use crate::plan::fleet::Fleet;
-use crate::policy::Escape;
 use crate::state::fleet::launches::{Choice, LaunchSpec};
 use crate::types::{MicroUsd, Time};
 
@@ -16,102 +16,113 @@ const LARGE: u32 = 50;
 /// It names this many more in each of its zones.
 const FALLBACKS: usize = 6;
 
-/// Machines that can be bought in one launch. The cloud may start any mix of the pools that a launch names, so
-/// [`by_zone`] usually splits the launch into one per zone.
-pub(super) struct Group<'r, 'a> {
-    /// The group's first pool. The launch's explanation gives this pool's cost and why it was chosen, unless the launch
-    /// is split by zone.
-    pub lead: &'r Offer<'a>,
-    pub wanted: LaunchSpec,
-    /// The intended number of machines in each pool that the launch names.
-    pub shares: Vec<Share>,
+/// Machines that one launch could ask for. The cloud may start any mix of the pools that a launch names, and so put all
+/// machines into one zone. A launch for each zone keeps the planned spread.
+pub(super) struct Purchase {
+    whole: Buy,
+    by_zone: Vec<Buy>,
 }
 
-/// The intended number of machines in one pool that a launch names, and the reason for it.
-#[derive(Clone, Copy)]
-pub(super) struct Share {
-    machines: u32,
-    /// Cost of a thousand photos in the pool, in millionths of USD.
-    pub total: u64,
-    pub escape: Option<Escape>,
-}
+/// A pool that a launch names, and the number of machines that are meant for it.
+type Share<'o, 'a> = (&'o Offer<'a>, u32);
 
-/// Divides a purchase into groups: one for each region, market, quota and machine size. Each pool in which only a
-/// limited number of machines may be bought is a group of its own.
-pub(super) fn groups<'r, 'a>(offers: &'r [Offer<'a>], counts: &[u32], template: u32) -> Vec<Group<'r, 'a>> {
-    let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
-    for (at, offer) in offers.iter().enumerate().filter(|(at, _)| counts[*at] > 0) {
-        let alone = if offer.is_limited() { at } else { usize::MAX };
-        groups
-            .entry((
-                &offer.pool.region,
-                offer.pool.market,
-                offer.quota,
-                offer.vcpus,
-                alone,
-            ))
-            .or_default()
-            .push(at);
-    }
-    let mut all: Vec<Vec<usize>> = groups.into_values().collect();
-    all.sort_by_key(|members| members[0]);
-    let group = |members: Vec<usize>| {
-        let lead = &offers[members[0]];
-        let count = members.iter().map(|at| counts[*at]).fold(0, u32::saturating_add);
-        let named = || members.iter().take(CHOICES_PER_LAUNCH_MAX);
-        Group {
-            lead,
-            wanted: LaunchSpec {
-                region: lead.pool.region.clone(),
-                market: lead.pool.market,
-                count: count.min(MACHINES_PER_LAUNCH_MAX),
-                choices: named().map(|at| choice(&offers[*at])).collect(),
-                template,
-                is_private: false,
-            },
-            shares: named()
-                .map(|at| Share {
-                    machines: counts[*at],
-                    total: offers[*at].total,
-                    escape: offers[*at].escape,
-                })
-                .collect(),
-        }
-    };
-    all.into_iter().map(group).collect()
-}
-
-/// Splits a launch into one launch per zone. Each comes with the `Share` of its first pool, to explain the purchase.
-/// Without the split, the cloud could start all machines in one zone, and so ignore the planned spread over pools. If
-/// the caps have reduced the launch, each zone gets proportionally fewer machines.
-pub(super) fn by_zone(wanted: &LaunchSpec, shares: &[Share]) -> Vec<(LaunchSpec, Share)> {
-    let mut zones: Vec<(u64, Vec<Choice>, Share)> = Vec::new();
-    for (choice, share) in wanted.choices.iter().zip(shares) {
-        let own = u64::from(share.machines);
-        let mut known = zones.iter_mut();
-        match known.find(|(_, choices, _)| choices[0].zone_id == choice.zone_id) {
-            Some((meant, choices, _)) => {
-                *meant += own;
-                choices.push(choice.clone());
-            }
-            None => zones.push((own, vec![choice.clone()], *share)),
-        }
-    }
-    let whole = zones.iter().map(|(meant, ..)| meant).sum::<u64>().max(1);
-    let (mut meant_before, mut before) = (0, 0);
-    let of = |(meant, choices, first): (u64, Vec<Choice>, Share)| {
-        meant_before += meant;
-        let up_to = (meant_before * u64::from(wanted.count)).div_ceil(whole) as u32;
-        let count = up_to - std::mem::replace(&mut before, up_to);
-        let wanted = LaunchSpec {
-            choices,
-            count,
-            ..wanted.clone()
+/// A purchase for each region, market, quota and machine size, as far as the caps allow. Each pool in which only a
+/// limited number of machines may be bought has one of its own. `counts` has the machines for each offer.
+pub(super) fn purchases(
+    offers: &[Offer],
+    counts: &[u32],
+    reason: &Sizing,
+    template: u32,
+    room: &mut Headroom,
+) -> Vec<Purchase> {
+    let key = |offer: &Offer| (offer.pool.market, offer.quota, offer.vcpus);
+    let mut groups: Vec<Vec<Share>> = Vec::new();
+    for (offer, count) in offers.iter().zip(counts).filter(|(_, count)| **count > 0) {
+        let goes_with = |lead: &Offer| {
+            (&lead.pool.region, key(lead)) == (&offer.pool.region, key(offer))
+                && !lead.is_limited()
+                && !offer.is_limited()
         };
-        (wanted, first)
+        match groups.iter_mut().find(|group| goes_with(group[0].0)) {
+            Some(group) => group.push((offer, *count)),
+            None => groups.push(vec![(offer, *count)]),
+        }
+    }
+    let purchase = |mut shares: Vec<Share<'_, '_>>| {
+        let lead = shares[0].0;
+        let count = shares
+            .iter()
+            .map(|(_, count)| *count)
+            .fold(0, u32::saturating_add);
+        shares.truncate(CHOICES_PER_LAUNCH_MAX);
+        let wanted = LaunchSpec {
+            choices: shares.iter().map(|(offer, _)| choice(offer)).collect(),
+            template,
+            ..alone(lead, count.min(MACHINES_PER_LAUNCH_MAX))
+        };
+        let (mut wanted, capped) = room.fit(reason.env, wanted);
+        if wanted.count == 0 {
+            return None;
+        }
+        add_fallbacks(offers, lead, &mut wanted, |wider| {
+            room.exceeded_cap(reason.env, wider).is_none()
+        });
+        room.reserve(reason.env, &wanted);
+        let buy = |(wanted, first): (LaunchSpec, &Offer)| Buy {
+            wanted,
+            reason: Sizing {
+                machines: counts.iter().sum(),
+                capped: capped.or(reason.capped),
+                chosen: MicroUsd(first.total),
+                escape: first.escape,
+                committed: lead.committed,
+                ..reason.clone()
+            },
+        };
+        Some(Purchase {
+            by_zone: by_zone(&wanted, &shares).into_iter().map(buy).collect(),
+            whole: buy((wanted, lead)),
+        })
     };
-    let apart = zones.into_iter().map(of);
-    apart.filter(|(wanted, _)| wanted.count > 0).collect()
+    groups.into_iter().filter_map(purchase).collect()
+}
+
+/// The launches of a plan. Their number is limited, so the last purchases may stay whole: no photos must go without
+/// machines for the sake of the spread.
+pub(super) fn launches(mut purchases: Vec<Purchase>) -> Vec<Buy> {
+    purchases.truncate(LAUNCHES_PER_PLAN_MAX as usize);
+    let mut left = LAUNCHES_PER_PLAN_MAX as usize - purchases.len();
+    let each = |Purchase { whole, by_zone }| match (left + 1).checked_sub(by_zone.len()) {
+        Some(less) => {
+            left = less;
+            by_zone
+        }
+        None => vec![whole],
+    };
+    purchases.into_iter().flat_map(each).collect()
+}
+
+/// Splits a launch into one for each zone, with its first pool. If the caps have reduced the launch, each zone gets
+/// proportionally fewer machines.
+fn by_zone<'o, 'a>(wanted: &LaunchSpec, shares: &[Share<'o, 'a>]) -> Vec<(LaunchSpec, &'o Offer<'a>)> {
+    let meant =
+        |shares: &mut dyn Iterator<Item = &Share>| shares.map(|(_, count)| u64::from(*count)).sum::<u64>();
+    let whole = meant(&mut shares.iter()).max(1);
+    let (mut zones, mut meant_before, mut before) = (BTreeSet::new(), 0, 0);
+    let mut apart = Vec::new();
+    for (first, _) in shares
+        .iter()
+        .filter(|(offer, _)| zones.insert(&offer.pool.zone_id))
+    {
+        let zone = &first.pool.zone_id;
+        meant_before += meant(&mut shares.iter().filter(|(offer, _)| offer.pool.zone_id == *zone));
+        let up_to = (meant_before * u64::from(wanted.count)).div_ceil(whole) as u32;
+        let mut own = wanted.clone();
+        own.count = up_to - std::mem::replace(&mut before, up_to);
+        own.choices.retain(|choice| choice.zone_id == *zone);
+        apart.extend((own.count > 0).then_some((own, *first)));
+    }
+    apart
 }
 
 /// A launch of machines from one pool, to check it against the caps.
@@ -156,11 +167,10 @@ fn choice(offer: &Offer) -> Choice {
 
 /// Lets a large launch name further pools of its size, which the cloud takes if the first ones run out. Each machine that
 /// a launch asks for counts against the cloud's rate limit, also one that it does not get. `fits` asks the caps.
-pub(super) fn add_fallbacks(
+fn add_fallbacks(
     offers: &[Offer],
     lead: &Offer,
     wanted: &mut LaunchSpec,
-    shares: &mut Vec<Share>,
     fits: impl Fn(&LaunchSpec) -> bool,
 ) {
     if wanted.count < LARGE || lead.is_limited() {
@@ -187,15 +197,10 @@ pub(super) fn add_fallbacks(
             continue;
         }
         wanted.choices.push(choice(offer));
-        if !fits(wanted) {
+        if fits(wanted) {
+            *left -= 1;
+        } else {
             wanted.choices.pop();
-            continue;
         }
-        *left -= 1;
-        shares.push(Share {
-            machines: 0,
-            total: offer.total,
-            escape: offer.escape,
-        });
     }
 }

@@ -1,21 +1,17 @@
 //! Chooses the pools in which to buy the missing machines. Pools with the lowest cost per thousand photos come first. A
 //! purchase is spread over several pools if they cost about the same. The caps limit the purchase. Start with [`pick`].
 
-use std::cell::LazyCell;
-
 use super::floor::Floor;
 use super::headroom::Headroom;
-use super::launches::{Group, Share, add_fallbacks, alone, by_zone, groups};
+use super::launches::{Purchase, alone, launches, purchases};
 use super::min_size::drop_small;
 use super::offers::{Offer, RejectedPool, offers_for, ranked_offers, within_quotas};
-use super::shortfall::{self, but_the_last};
+use super::shortfall::but_the_last;
 use super::spread::{CostLimit, Want, spread};
 use super::{AheadReason, Buy, Capped, NotChosen, Shortfall, Sizing, worth};
-use crate::limits::LAUNCHES_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Unit};
 use crate::policy::BuyingPolicy;
 use crate::policy::schedule::QUARTER;
-use crate::state::fleet::launches::LaunchSpec;
 use crate::types::{EnvId, MicroUsd, Time};
 
 /// Plans launches for the photos that lack machines (`shortfalls`), earliest deadline first. If that yields no launch,
@@ -24,93 +20,16 @@ pub fn pick(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Floor]
     let mut room = Headroom::new(now, fleet);
     let mut shortfalls: Vec<&Shortfall> = shortfalls.iter().collect();
     shortfalls.sort_by_key(|shortfall| shortfall.missing.first().map(|(due, _)| *due));
-    let mut buys: Vec<(Buy, Vec<Share>)> = Vec::new();
-    let late = LazyCell::new(|| shortfall::late(now, fleet));
-    for shortfall in shortfalls {
-        buys.extend(for_shortfall(now, fleet, shortfall, &late, &mut room));
-    }
+    let each = shortfalls
+        .iter()
+        .flat_map(|shortfall| for_shortfall(now, fleet, shortfall, &mut room));
+    let mut buys = Vec::from_iter(each);
     if buys.is_empty() {
-        // Buy for one floor (a minimum of machines) at a time: its machines may meet the other floors too.
+        // Buy for one floor at a time: its machines may meet the other floors too.
         let mut each = floors.iter().map(|floor| for_floor(now, fleet, floor, &mut room));
         buys = each.find(|buys| !buys.is_empty()).unwrap_or_default();
     }
-    buys.truncate(LAUNCHES_PER_PLAN_MAX as usize);
-    let mut left = LAUNCHES_PER_PLAN_MAX as usize - buys.len();
-    let apart = buys.into_iter().flat_map(|(buy, shares)| {
-        let zones = by_zone(&buy.wanted, &shares);
-        // A plan may contain only a limited number of launches. If too few remain to give each zone its own launch,
-        // keep one launch that names all zones. Otherwise the limit would leave some photos without machines.
-        let Some(less) = (left + 1).checked_sub(zones.len()) else {
-            return vec![buy];
-        };
-        left = less;
-        let reason = buy.reason;
-        let one = |(wanted, first): (LaunchSpec, Share)| Buy {
-            wanted,
-            reason: Sizing {
-                chosen: MicroUsd(first.total),
-                escape: first.escape,
-                ..reason.clone()
-            },
-        };
-        zones.into_iter().map(one).collect()
-    });
-    apart.collect()
-}
-
-/// What prevents buying one machine for photos that would be late.
-pub enum Obstacle {
-    /// Nothing prevents the purchase.
-    None,
-    /// A cap on machines or money is reached.
-    Cap(Capped),
-    /// No known pool can run the photos.
-    NoPool,
-    /// No machine may be bought in any pool now. If some pools are closed: the earliest time at which a machine from
-    /// one of them could be ready.
-    Closed(Option<Time>),
-    /// A schedule wants other instance types than those available.
-    Schedule,
-}
-
-/// What prevents buying one machine for photos that would be late (`shortfall`).
-pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
-    let need = fleet.needs.iter().find(|need| need.spec == shortfall.spec);
-    if !fleet
-        .market
-        .speeds
-        .contains_key(need.map_or(&*shortfall.recogniser, |need| need.market_name()))
-    {
-        // These are the recogniser's first photos, so the market data does not cover it yet. The next update of that
-        // data will say which pools can run it.
-        return Obstacle::None;
-    }
-    let room = Headroom::new(now, fleet);
-    let (offers, others) = offers_for(now, fleet, shortfall.spec, &room.free);
-    if let Some(offer) = offers.first() {
-        return room
-            .exceeded_cap(shortfall.env, &alone(offer, 1))
-            .map_or(Obstacle::None, Obstacle::Cap);
-    }
-    let any = |wanted: NotChosen| others.iter().any(|(_, _, why)| *why == wanted);
-    if others.is_empty() {
-        return Obstacle::NoPool;
-    } else if any(NotChosen::Closed) {
-    } else if any(NotChosen::Quota) && !fleet.is_before_11 {
-        return Obstacle::Cap(Capped::Quota);
-    } else if any(NotChosen::Schedule) {
-        return Obstacle::Schedule;
-    }
-    let opens = others
-        .iter()
-        .filter(|(_, _, why)| *why == NotChosen::Closed)
-        .filter_map(|(pool, ..)| fleet.pools.get(pool))
-        .filter_map(|record| Some((record.closed_until?, record.ready_p90())));
-    let ready = opens.map(|(opens, ready)| {
-        let ready = ready.unwrap_or(fleet.ready());
-        Time(opens.max(now).0.saturating_add(ready))
-    });
-    Obstacle::Closed(ready.min())
+    launches(buys)
 }
 
 /// True if the cluster-wide caps allow some of the machines that the photos of `shortfall` lack, but not all of them.
@@ -140,15 +59,8 @@ fn wants(now: Time, shortfall: &Shortfall, first: &Offer, policy: &BuyingPolicy)
     (want, first.ready, due)
 }
 
-/// Plans launches for one group of photos that lack machines (`shortfall`). For the parameter `late`, see
-/// [`Shortfall::late`].
-fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
-    now: Time,
-    fleet: &Fleet,
-    shortfall: &Shortfall,
-    late: &LazyCell<Vec<Shortfall>, F>,
-    room: &mut Headroom,
-) -> Vec<(Buy, Vec<Share>)> {
+/// Plans launches for one group of photos that lack machines (`shortfall`).
+fn for_shortfall(now: Time, fleet: &Fleet, shortfall: &Shortfall, room: &mut Headroom) -> Vec<Purchase> {
     let policy = &fleet.control.policy;
     let (mut offers, others) = offers_for(now, fleet, shortfall.spec, &room.free);
     let best = offers.first().map(|offer| (offer.pool, offer.total));
@@ -196,45 +108,20 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
     };
     let mut counts = spread(&offers, want, policy, CostLimit::ALIKE, room);
     trim(&offers, &mut counts, slots);
-    let machines: u32 = counts.iter().sum();
-    let have = fleet.staying();
     let instead_of = other_size.or_else(|| others.first().cloned()).or(too_large);
-    let instead_of = instead_of.or_else(|| best_unchosen(&offers, &counts));
-    let (missing, due) = shortfall.late(due, late);
-    let mut buys = Vec::new();
-    for Group {
-        lead,
-        wanted,
-        mut shares,
-    } in groups(&offers, &counts, policy.template)
-    {
-        let (mut wanted, capped) = room.fit(shortfall.env, wanted);
-        if wanted.count == 0 {
-            continue;
-        }
-        add_fallbacks(&offers, lead, &mut wanted, &mut shares, |wider| {
-            room.exceeded_cap(shortfall.env, wider).is_none()
-        });
-        room.reserve(shortfall.env, &wanted);
-        let reason = Sizing {
-            spec: shortfall.spec,
-            env: shortfall.env,
-            photos: shortfall.photos,
-            missing,
-            due,
-            ready_in,
-            machines,
-            have,
-            capped: capped.or(by_quota),
-            chosen: MicroUsd(lead.total),
-            instead_of: instead_of.clone(),
-            ahead: None,
-            escape: lead.escape,
-            committed: lead.committed,
-        };
-        buys.push((Buy { wanted, reason }, shares));
-    }
-    buys
+    let reason = Sizing {
+        spec: shortfall.spec,
+        env: shortfall.env,
+        photos: shortfall.photos,
+        missing: shortfall.late(),
+        due,
+        ready_in,
+        have: fleet.staying(),
+        capped: by_quota,
+        instead_of: instead_of.or_else(|| best_unchosen(&offers, &counts)),
+        ..Sizing::default()
+    };
+    purchases(&offers, &counts, &reason, policy.template, room)
 }
 
 /// Takes machines out of a purchase, the dearest first, until it has at most `slots` slots or a single machine.
@@ -264,7 +151,7 @@ fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
 }
 
 /// Launches for the machines that are missing to reach a floor (a minimum of machines).
-fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Vec<(Buy, Vec<Share>)> {
+fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Vec<Purchase> {
     let policy = &fleet.control.policy;
     let stays = |unit: &&Unit| !super::overpriced::is_overpriced(fleet, &unit.pool);
     let (machines, rate) = super::floor::have(fleet, floor, fleet.units.iter().filter(stays));
@@ -302,31 +189,16 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Ve
             (small, spread(&offers, missing, policy, CostLimit::ANY, room))
         }
     };
-    let lacking: u32 = counts.iter().sum();
-    let mut buys = Vec::new();
-    for Group { lead, wanted, shares } in groups(&offers, &counts, policy.template) {
-        let (wanted, capped) = room.fit(floor.env, wanted);
-        if wanted.count == 0 {
-            continue;
-        }
-        room.reserve(floor.env, &wanted);
-        let reason = Sizing {
-            env: floor.env,
-            ready_in,
-            machines: lacking,
-            have: machines,
-            capped,
-            chosen: MicroUsd(lead.total),
-            instead_of: small.clone().or_else(|| others.first().cloned()),
-            ahead: Some(floor.reason.clone()),
-            due: now,
-            escape: lead.escape,
-            committed: lead.committed,
-            ..Sizing::default()
-        };
-        buys.push((Buy { wanted, reason }, shares));
-    }
-    buys
+    let reason = Sizing {
+        env: floor.env,
+        ready_in,
+        have: machines,
+        instead_of: small.or_else(|| others.first().cloned()),
+        ahead: Some(floor.reason.clone()),
+        due: now,
+        ..Sizing::default()
+    };
+    purchases(&offers, &counts, &reason, policy.template, room)
 }
 
 /// How many machines to buy in each row's pool when the goal is a number of machines, not a throughput. These machines

@@ -1,8 +1,9 @@
 //! Estimates what the account's quotas cost in time, and how high they would have to be. This is only shown to users.
 
+use super::change::with;
 use super::pick::pick;
 use super::shortfall::{lasts, shortfalls};
-use super::uncapped::{with, without_quotas};
+use super::uncapped::without_quotas;
 use crate::plan::fleet::{Fleet, Need};
 use crate::plan::quota::VcpuQuota;
 use crate::types::{SECOND, Time};
@@ -53,8 +54,8 @@ pub fn quota_use(now: Time, fleet: &Fleet) -> QuotaUse {
     let quotas: Vec<_> = fleet.quotas.iter().filter_map(shown).collect();
     let delay = || {
         quotas.iter().find_map(|(_, wanted)| *wanted)?;
-        let without = time_left(now, &with(now, fleet, &unlimited))?;
-        let done_in = time_left(now, &with(now, fleet, &buys(fleet)));
+        let without = time_left(now, &with(now, fleet.clone(), &unlimited))?;
+        let done_in = time_left(now, &with(now, fleet.clone(), &buys(fleet)));
         let photos = fleet.needs.iter().map(Need::photos).sum();
         done_in.is_none_or(|time| time > without).then_some(QuotaDelay {
             photos,

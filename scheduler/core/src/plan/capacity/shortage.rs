@@ -2,7 +2,10 @@
 //! earliest time at which another machine could be ready. Another report follows when the obstacle changes, or when
 //! that time has passed and a later one is known. The last report says that the shortage is over.
 
-use super::{Capped, Shortage, ShortageCause, Shortfall, pick, shortfall};
+use super::headroom::Headroom;
+use super::launches::alone;
+use super::offers::{offers_for, ready_in};
+use super::{Capped, NotChosen, Shortage, ShortageCause, Shortfall, shortfall};
 use crate::plan::fleet::{Fleet, Unit};
 use crate::types::Time;
 
@@ -61,16 +64,37 @@ fn cause(now: Time, fleet: &Fleet, shortfalls: &[&Shortfall]) -> Option<(Shortag
     }
     let mut closed = None;
     for shortfall in shortfalls {
-        match pick::obstacle(now, fleet, shortfall) {
-            // Nothing prevents the purchase of a machine, so there is no obstacle to report.
-            pick::Obstacle::None => return None,
+        match obstacle(now, fleet, shortfall)? {
             // The first machines of a new image are on their way, so machines are not lacking.
-            pick::Obstacle::Cap(Capped::Canary) => return None,
-            pick::Obstacle::Cap(cap) => return Some((ShortageCause::Capped(cap), None)),
-            pick::Obstacle::NoPool => closed = closed.or(Some((ShortageCause::NoPool, None))),
-            pick::Obstacle::Closed(until) => closed = Some((ShortageCause::AllClosed, until)),
-            pick::Obstacle::Schedule => closed = closed.or(Some((ShortageCause::Schedule, None))),
+            (ShortageCause::Capped(Capped::Canary), _) => return None,
+            capped @ (ShortageCause::Capped(_), _) => return Some(capped),
+            all @ (ShortageCause::AllClosed, _) => closed = Some(all),
+            other => closed = closed.or(Some(other)),
         }
     }
     closed
+}
+
+/// Like [`cause`], for the photos of one spec. `None` if a machine may be bought for them.
+pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Option<(ShortageCause, Option<Time>)> {
+    let need = fleet.needs.iter().find(|need| need.spec == shortfall.spec)?;
+    // At a recogniser's first photos, the market does not yet say which pools can run it.
+    fleet.market.speeds.get(need.market_name())?;
+    let room = Headroom::new(now, fleet);
+    let (offers, others) = offers_for(now, fleet, need.spec, &room.free);
+    let any = |wanted: NotChosen| others.iter().any(|(.., why)| *why == wanted);
+    let cause = match offers.first() {
+        Some(offer) => ShortageCause::Capped(room.exceeded_cap(need.env, &alone(offer, 1))?),
+        None if others.is_empty() => ShortageCause::NoPool,
+        None if any(NotChosen::Closed) => ShortageCause::AllClosed,
+        None if any(NotChosen::Quota) && !fleet.is_before_11 => ShortageCause::Capped(Capped::Quota),
+        None if any(NotChosen::Schedule) => ShortageCause::Schedule,
+        None => ShortageCause::AllClosed,
+    };
+    let closed = others.iter().filter(|(.., why)| *why == NotChosen::Closed);
+    let ready = closed.filter_map(|(pool, ..)| {
+        let opens = fleet.pools.get(pool)?.closed_until?.max(now);
+        Some(Time(opens.0.saturating_add(ready_in(fleet, pool))))
+    });
+    Some((cause, ready.min().filter(|_| offers.is_empty())))
 }

@@ -1,7 +1,6 @@
 //! How much capacity is missing: the photos due by each time, compared with what present and coming machines can do.
 //! Start with [`shortfalls`].
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::fleet::{Fleet, Need, Unit};
@@ -17,8 +16,6 @@ pub struct Shortfall {
     pub spec: SpecId,
     /// The environment of the photos.
     pub env: EnvId,
-    /// The recogniser that the photos need.
-    pub recogniser: String,
     /// Number of all photos of the spec that have not ended.
     pub photos: u64,
     /// The photos that new machines must do, as (target time, number of photos), earliest first. If `sooner` is set,
@@ -41,19 +38,9 @@ impl Shortfall {
         self.missing.iter().map(|(_, photos)| photos).sum()
     }
 
-    /// How many photos will miss their deadlines without further machines, and the earliest of these deadlines. `due`
-    /// is the target time for which the purchase was sized. The argument `late` lazily computes the result of [`late`].
-    pub fn late<F: FnOnce() -> Vec<Shortfall>>(
-        &self,
-        due: Time,
-        late: &LazyCell<Vec<Shortfall>, F>,
-    ) -> (u64, Time) {
-        if self.sooner.is_none() {
-            return (self.count(), due);
-        }
-        let same = late.iter().find(|late| late.spec == self.spec);
-        let first = same.and_then(|late| Some((late.count(), late.missing.first()?.0)));
-        first.unwrap_or((0, due))
+    /// How many photos will miss their deadlines without further machines.
+    pub fn late(&self) -> u64 {
+        if self.sooner.is_none() { self.count() } else { 0 }
     }
 
     /// Returns the rate at which new machines must work to finish all photos of the shortfall in time, in photos per
@@ -227,7 +214,6 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
     let shortfall = |(at, missing): (usize, Vec<(Time, u64)>)| Shortfall {
         spec: fleet.needs[at].spec,
         env: fleet.needs[at].env,
-        recogniser: fleet.needs[at].recogniser.clone(),
         photos: fleet.needs[at].photos(),
         queue: Queue::of(now, fleet, &fleet.needs[at], None),
         missing,
@@ -311,7 +297,7 @@ fn consume(
 /// Otherwise it waits until the throughput that it lacks reaches a share (the policy's `grown`) of the throughput of
 /// present and coming machines. So a burst takes few calls to the cloud. The cluster buys earlier:
 ///
-/// - once no more work arrives, or if waiting would raise the number of machines needed by over 10 %;
+/// - once no more work arrives;
 /// - if a pool could not deliver the last purchase: other pools replace it at once;
 /// - if the caps allow fewer machines than are missing: waiting would only make photos later;
 /// - once [`PAUSE`] has passed since the last launch, if the machines speed up photos that would be in time anyway;
@@ -341,23 +327,16 @@ pub fn is_time(now: Time, fleet: &Fleet, shortfalls: &[Shortfall]) -> bool {
         return true;
     }
     let started = super::spares::soonest(now, fleet);
-    let rate = |later: u64| -> u128 {
-        let at = Time(now.0.saturating_add(later));
-        let each = shortfalls.iter().map(|shortfall| {
-            let ready = started.get(&shortfall.spec).copied().unwrap_or(fleet.ready());
-            let present = Shortfall {
-                soon: (now, 0),
-                ..shortfall.clone()
-            };
-            present.rate(at, ready, 0, policy.late_within).0
-        });
-        each.sum()
+    let rate = |shortfall: &Shortfall| {
+        let ready = started.get(&shortfall.spec).copied().unwrap_or(fleet.ready());
+        let mut present = shortfall.clone();
+        present.soon.1 = 0;
+        present.rate(now, ready, 0, policy.late_within).0
     };
     let there = |unit: &Unit| unit.speeds.values().min().map_or(0, |us| RATE / u128::from(*us));
     let have: u128 = fleet.units.iter().filter(|unit| !unit.leaves).map(there).sum();
-    let missing = rate(0);
+    let missing: u128 = shortfalls.iter().map(rate).sum();
     let mut for_deadlines = shortfalls.iter().filter(|shortfall| shortfall.sooner.is_none());
     missing * 1_000 >= have * u128::from(policy.grown)
-        || passed >= policy.again && rate(policy.again) * 10 > missing * 11
         || for_deadlines.any(|shortfall| super::pick::is_capped(now, fleet, shortfall))
 }

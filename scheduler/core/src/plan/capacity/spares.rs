@@ -2,13 +2,13 @@
 //! volume and are started when photos arrive. Cold machines are bought at that time. [`mix`] finds the cheapest
 //! combination that meets the burst's deadline within the caps.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::floor::{self, Floor, FloorGuard};
 use super::offers::ranked_offers;
-use super::shortfall::{late, shortfalls as gaps_of};
-use super::{AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release};
+use super::{
+    AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release, shortfall,
+};
 use crate::limits::DRAINS_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Locality, MINUTE, StoppedSpare, Unit};
 use crate::policy::bill::cost;
@@ -284,7 +284,7 @@ pub fn starts(
     }
     resting.sort_by_key(|one| (one.price, &one.machine));
     let (mut after, mut left, mut starts) = (fleet.clone(), shortfalls.to_vec(), Vec::new());
-    let (late, policy) = (LazyCell::new(|| late(now, fleet)), &fleet.control.policy);
+    let policy = &fleet.control.policy;
     for one in resting.into_iter().take(DRAINS_PER_PLAN_MAX) {
         if !may_start(now, &after, one) {
             continue;
@@ -306,14 +306,12 @@ pub fn starts(
             can_pay && is_visit_waiting(&after, floor) && floor::have(fleet, floor, [&unit].into_iter()).0 > 0
         };
         let reason = if let Some(shortfall) = left.iter().find(|one| unit.speeds.contains_key(&one.spec)) {
-            let (missing, due) =
-                shortfall.late(shortfall.missing.first().map_or(now, |(due, _)| *due), &late);
             Sizing {
                 spec: shortfall.spec,
                 env: shortfall.env,
                 photos: shortfall.photos,
-                missing,
-                due,
+                missing: shortfall.late(),
+                due: shortfall.missing.first().map_or(now, |(due, _)| *due),
                 ..sizing
             }
         } else if let Some(floor) = floors.iter().find(serves) {
@@ -337,7 +335,7 @@ pub fn starts(
         }
         after.units.push(unit);
         after.stopped.retain(|other| other.machine != one.machine);
-        left = gaps_of(now, &after);
+        left = shortfall::shortfalls(now, &after);
     }
     let some = (!starts.is_empty()).then_some((after, left));
     (starts, some)

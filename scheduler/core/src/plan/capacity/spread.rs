@@ -1,7 +1,6 @@
 //! Computes how many machines to buy in each pool. Start with [`spread`]. First it buys as many machines as the work
 //! keeps fully busy, in the best pools, spread over as many pools as the policy's `share` requires. The remaining work
-//! is too little for one more such machine, so it goes to the machines that cost least for the time they are needed. If
-//! the first step bought many machines, the remaining work gets one more of the same size instead.
+//! is too little for one more such machine, so it goes to the machines that cost least for the time they are needed.
 
 use std::collections::BTreeMap;
 
@@ -49,9 +48,6 @@ impl CostLimit {
 /// bought there. Each limited pool needs its own call to the cloud, and enough calls must remain for the unlimited
 /// pools. Pools that a commitment pays for may be used beyond this maximum.
 const PROBES: usize = LAUNCHES_PER_PLAN_MAX as usize / 2;
-/// If the work keeps at least this many whole machines busy, the rest of it gets one more machine of the same size.
-/// That costs relatively little and saves a call.
-const MANY: u32 = 8;
 /// Maximum number of smaller machines to buy for leftover work that would not fill one machine of the best pool.
 const FEW: u32 = 4;
 
@@ -292,18 +288,7 @@ impl Spread<'_, '_> {
         if self.offers[first].committed {
             return self.add(first, left.div_ceil(self.does[first]), left);
         }
-        let vcpus = self.offers[first].vcpus;
-        let same = self
-            .offers
-            .iter()
-            .zip(&self.counts)
-            .filter(|(offer, _)| offer.vcpus == vcpus);
-        let many = same.fold(0, |sum: u32, (_, count)| sum.saturating_add(*count)) >= MANY;
-        let lead = if many {
-            first
-        } else {
-            self.cheapest(first, left).unwrap_or(first)
-        };
+        let lead = self.cheapest(first, left).unwrap_or(first);
         let machines = left.div_ceil(self.does[lead]);
         let parts = self.parts().min(usize::try_from(machines).unwrap_or(usize::MAX));
         let group = self.beside(lead, parts, false);
@@ -341,14 +326,7 @@ impl Spread<'_, '_> {
         let price = offer.hourly(machines);
         match self.want {
             Want::Machines(_) => price.0,
-            Want::Rate(_, lasts) => {
-                // More photos may come. So what the machines can do beyond the rate is worth half of its least cost.
-                let surplus = (offer.rate() * u128::from(machines))
-                    .saturating_sub(left)
-                    .min(left);
-                let worth = surplus * u128::from(lasts) / RATE * u128::from(self.offers[0].total) / 2_000;
-                cost(price, lasts).saturating_sub(u64::try_from(worth).unwrap_or(u64::MAX))
-            }
+            Want::Rate(_, lasts) => cost(price, lasts),
             Want::Photos { lasts, .. } => {
                 let photos = left * u128::from(lasts) / RATE;
                 let photos = photos * u128::from(offer.rank(self.policy)) / 1_000;

@@ -1,9 +1,11 @@
 //! When caps make photos late, this module estimates which machines the policy would buy without the caps. The estimate
 //! is only shown to users; the plan itself never exceeds a cap.
 
-use super::pick::{Obstacle, obstacle, pick};
-use super::{Buy, Capped, shortfall};
-use crate::plan::fleet::{Fleet, Unit};
+use super::change::with;
+use super::pick::pick;
+use super::shortage::obstacle;
+use super::{Buy, Capped, ShortageCause, shortfall};
+use crate::plan::fleet::Fleet;
 use crate::types::Time;
 
 /// Photos that will be late because of caps, and what the policy would buy without them.
@@ -52,12 +54,12 @@ pub fn uncapped(now: Time, fleet: &Fleet) -> Option<Uncapped> {
     let shortfalls = shortfall::late(now, fleet);
     let bought = pick(now, fleet, &shortfalls, &[]);
     let stops = |shortfall| match obstacle(now, fleet, shortfall) {
-        Obstacle::Cap(cap) => Some(cap),
+        Some((ShortageCause::Capped(cap), _)) => Some(cap),
         _ => None,
     };
     let made_smaller = bought.iter().find_map(|buy| buy.reason.capped);
     let cap = made_smaller.or_else(|| shortfalls.iter().find_map(stops))?;
-    let late = shortfall::late(now, &with(now, fleet, &bought));
+    let late = shortfall::late(now, &with(now, fleet.clone(), &bought));
     let photos = late.iter().map(|shortfall| shortfall.count()).sum();
     // Do not report the cap on machines of a new image version, nor the rate of launches: they end by themselves.
     if photos == 0 || matches!(cap, Capped::Canary | Capped::Rate) {
@@ -74,21 +76,6 @@ pub fn uncapped(now: Time, fleet: &Fleet) -> Option<Uncapped> {
         vcpus: fleet.committed.vcpus + all.vcpus,
         per_hour: all.per_hour.saturating_sub(some.per_hour),
     })
-}
-
-/// A copy of the fleet that includes the machines of these launches, as requested but not yet ready.
-pub(super) fn with(now: Time, fleet: &Fleet, buys: &[Buy]) -> Fleet {
-    let mut after = fleet.clone();
-    for buy in buys {
-        let Some(choice) = buy.wanted.choices.first() else {
-            continue;
-        };
-        let ready = Time(now.0.saturating_add(buy.reason.ready_in));
-        let pool = buy.wanted.pool(choice);
-        let unit = Unit::coming(&fleet.market, &fleet.needs, &pool, ready, choice.price);
-        after.units.extend((0..buy.wanted.count).map(|_| unit.clone()));
-    }
-    after
 }
 
 /// The same fleet in an account without quotas.

@@ -13,17 +13,10 @@ impl State {
             return None;
         }
         let (env, reason) = (machine.env, &self.launches.get(machine.launch)?.reason);
-        let named = |recogniser: &str| {
-            let asked = Spec {
-                recogniser: recogniser.to_owned(),
-                ..Spec::default()
-            };
-            Some(self.complete_spec(env, &asked, None).ok()?.into_owned())
-        };
         let of_visits = || {
             let visits = self.active_visits(machine.asked()).into_iter();
             let own = visits.filter(|((owner, _), _)| *owner == env);
-            named(own.max_by_key(|(_, count)| *count)?.0.1)
+            self.spec_named(env, own.max_by_key(|(_, count)| *count)?.0.1)
         };
         let spec = match &reason.ahead {
             // A spare's launch tells nothing of why it was started again.
@@ -31,7 +24,10 @@ impl State {
             Some(AheadReason::Visit) => of_visits(),
             Some(AheadReason::Schedule { name }) => {
                 let mut schedules = self.control.stored()?.policy.schedules.iter();
-                named(&schedules.find(|schedule| schedule.name == *name)?.recogniser)
+                self.spec_named(
+                    env,
+                    &schedules.find(|schedule| schedule.name == *name)?.recogniser,
+                )
             }
             _ => self.specs.get(reason.spec).cloned(),
         };

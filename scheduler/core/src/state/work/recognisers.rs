@@ -344,6 +344,15 @@ fn refused(why: String) -> CommandError {
 }
 
 impl State {
+    /// The spec of photos that name only their recogniser; `None` if the environment could not submit them.
+    pub(crate) fn spec_named(&self, env: EnvId, recogniser: &str) -> Option<Spec> {
+        let asked = Spec {
+            recogniser: recogniser.to_owned(),
+            ..Spec::default()
+        };
+        Some(self.complete_spec(env, &asked, None).ok()?.into_owned())
+    }
+
     /// The spec of a new job: with its pushed version, and with what the recogniser's manifest says.
     ///
     /// `visit` is `Some` for a job of a visit, with the version that the visit has, if any. A rep can do nothing about a

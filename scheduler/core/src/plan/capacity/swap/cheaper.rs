@@ -74,6 +74,7 @@ pub fn changes<'a>(
         saves,
     } = swaps.min_by_key(|swap| Reverse(swap.saves - swap.costs))?;
     let replaces = Vec::from_iter(dear.iter().map(|machine| machine.unit));
+    let rest = change::without(fleet, &replaces);
     // Work that will soon be over needs no replacement.
     let goes_on = fleet
         .last_work
@@ -83,9 +84,7 @@ pub fn changes<'a>(
             now,
             Time(now.0.saturating_add(offer.ready.saturating_mul(2))),
         )
-        || floors
-            .iter()
-            .any(|floor| !floor::is_met(&change::without(fleet, &replaces), floor));
+        || floors.iter().any(|floor| !floor::is_met(&rest, floor));
     let (machine, extra) = (dear[0].unit.machine.clone()?, dear[0].paid - dear[0].there);
     // The old machines go only once the work has somewhere to go.
     let is_new = |unit: &Unit| {

@@ -144,7 +144,6 @@ fn each_deadline_is_met_and_the_tightest_decides() {
             soon: (NOW, 0),
             env: EnvId(1),
             spec: SPEC,
-            recogniser: "shelf".into(),
             photos: 0,
             missing,
             sooner: None,

@@ -23,7 +23,7 @@ fn limited(photos: u64, vcpus: [u32; 2]) -> Fleet {
 fn fill(fleet: &mut Fleet) -> [u32; 2] {
     for _ in 0..10 {
         let buys = plan(fleet).buy;
-        *fleet = uncapped::with(NOW, fleet, &buys);
+        *fleet = change::with(NOW, fleet.clone(), &buys);
         for Buy { wanted, .. } in buys {
             fleet.quotas[usize::from(wanted.market == Market::OnDemand)].used +=
                 wanted.count * wanted.choices[0].vcpus;

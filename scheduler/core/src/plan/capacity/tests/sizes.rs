@@ -112,9 +112,6 @@ fn what_is_less_than_a_large_machines_work_is_for_small_ones() {
     // If the leftover photos nearly fill a large machine, another large machine is bought instead of small ones.
     let scale = plan(&wants(7_800));
     assert_eq!(types(&scale), [("m4.10xlarge", 2)]);
-    // In a purchase of many large machines, one more large machine adds relatively little to the cost.
-    let scale = plan(&wants(40_000));
-    assert_eq!(types(&scale), [("m4.10xlarge", 11)]);
 }
 
 #[test]
