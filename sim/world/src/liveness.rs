@@ -150,4 +150,12 @@ mod tests {
             assert_eq!(outcome.violations, [""; 0], "seed {seed}: {}", outcome.faults);
         }
     }
+
+    /// The cluster has two regions, and one machine is enough for the visit.
+    #[test]
+    fn spot_that_never_lasts_holds_a_visit_up_for_three_boots_at_most() {
+        let toll = super::run(65, |world| world).toll.expect("one part is broken");
+        assert_eq!(toll.kind, "Market Noticed");
+        assert!(toll.first <= toll.aim, "{toll:?}");
+    }
 }

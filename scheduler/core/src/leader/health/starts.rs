@@ -7,6 +7,7 @@ use crate::command::ShortageCause;
 use crate::leader::calls::CloudCalls;
 use crate::state::fleet::pools::PoolRecord;
 use crate::state::{ClosureReason, Outcome, SessionState, Settled, Termination};
+use crate::types::Market;
 
 /// A launch is overdue after this many µs without an answer. A throttled one gets three times as long.
 const ANSWER_WITHIN: u64 = 30 * SECOND;
@@ -30,8 +31,8 @@ pub(crate) struct Starts {
     pub(super) failed: BTreeSet<InstanceId>,
     /// Overdue machines that are not worth waiting for.
     pub(super) given_up: BTreeSet<InstanceId>,
-    /// Spot machines that were taken back early.
-    taken: BTreeSet<InstanceId>,
+    /// Spot machines that were taken back early, and when this leader learnt of it.
+    taken: BTreeMap<InstanceId, Time>,
     /// What the cloud gave as the reason for the end of machines that never joined.
     reasons: BTreeMap<InstanceId, String>,
     /// For each part: its pools that had no machine since its last success, and when the last one was asked.
@@ -123,8 +124,8 @@ impl Starts {
         }
     }
 
-    /// Blames a region's spot market once machines of two pools were taken back early, and no later one has worked. A
-    /// single pool closes by itself.
+    /// Blames a region's spot market at the second machine that is taken back early, if no later one has worked. The
+    /// machines that a pool loses together count as one. The first is enough while any spot market is in doubt.
     fn judge_spot(&mut self, round: Round, doubts: &mut Doubts) {
         let (state, before) = (round.state, std::mem::take(&mut self.taken));
         let is_early = |machine: &Machine| {
@@ -134,18 +135,21 @@ impl Starts {
                 && ends.is_some_and(|ends| ends.0.saturating_sub(machine.asked().0) < EARLY)
         };
         let early = Vec::from_iter(round.machines().filter(|(_, machine)| is_early(machine)));
-        self.taken.extend(early.iter().map(|(id, _)| (*id).clone()));
-        for (id, machine) in early.iter().filter(|(id, _)| !before.contains(id)) {
+        let known_since = |id: &InstanceId| before.get(id).copied().unwrap_or(round.now);
+        self.taken
+            .extend(early.iter().map(|(id, _)| ((*id).clone(), known_since(id))));
+        for (id, machine) in early.iter().filter(|(id, _)| !before.contains_key(id)) {
             let market = Part::Market(machine.pool.region.clone(), machine.pool.market);
             let works = round
                 .machines()
                 .filter(|(_, other)| market.covers(&other.pool) && other.first_result.is_some());
             let worked = works.map(|(_, other)| other.asked()).max();
             let counts = |other: &Machine| market.covers(&other.pool) && Some(other.asked()) > worked;
-            let is_second = early
-                .iter()
-                .any(|(_, other)| other.pool != machine.pool && counts(other));
-            if counts(machine) && (is_second || doubts.0.contains_key(&market)) {
+            let is_second = early.iter().any(|(first, other)| {
+                counts(other) && (other.pool != machine.pool || known_since(first) <= machine.asked())
+            });
+            let is_spot = |part: &Part| matches!(part, Part::Market(_, Market::Spot));
+            if counts(machine) && (is_second || doubts.0.keys().any(is_spot)) {
                 let fault = if state.version() < BLAME {
                     Fault::NoJoin
                 } else {
