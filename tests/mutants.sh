@@ -42,22 +42,25 @@ trap report EXIT
 rm -rf "$out/core" "$out/world"
 
 # hunt TESTS SECONDS OPTIONS…: makes the changes that the cargo-mutants options select, and runs the tests of the
-# package rebound-TESTS on each, for at most SECONDS. The report goes to $out/TESTS.
+# package rebound-TESTS on each, for at most SECONDS. If that is empty, they get twice as long as on the unchanged source,
+# so that slow cores do not count as a find. The report goes to $out/TESTS.
 hunt() {
-  local tests="$1" seconds="$2"
+  local tests="$1" limit=(--timeout-multiplier 2)
+  [ -z "$2" ] || limit=(--timeout "$2")
   shift 2
   mkdir -p "$out/$tests"
   nice -n 19 cargo mutants "$@" --test-package "rebound-$tests" --jobs 1 \
     $(printf -- '--cargo-arg=%s ' $(<.config/quick.flags)) --cargo-test-arg=--tests \
-    --timeout "$seconds" --output "$out/$tests" --colors never || [ $? -le 3 ]
+    "${limit[@]}" --output "$out/$tests" --colors never || [ $? -le 3 ]
 }
 # The core's own tests are quick and notice most changes. The simulator then tries only those that they missed. To
 # select these, all other changes are listed as caught, and `--iterate` skips them. A name pattern would not work:
 # cargo-mutants includes changes of struct fields whatever the pattern is.
-hunt core "${CORE_TIMEOUT:-60}" "${which[@]}"
+hunt core "${CORE_TIMEOUT:-}" "${which[@]}"
 missed="$out/core/mutants.out/missed.txt"
 if [ -s "$missed" ]; then
   mkdir -p "$out/world/mutants.out"
   cargo mutants --list --package rebound-core | grep -vxFf "$missed" >"$out/world/mutants.out/caught.txt"
-  hunt world "${TIMEOUT:-300}" --package rebound-core --iterate
+  # On the unchanged source, cargo-mutants would run the core's tests again. They say nothing of the simulator's time.
+  hunt world "${TIMEOUT:-900}" --package rebound-core --iterate --baseline skip
 fi
