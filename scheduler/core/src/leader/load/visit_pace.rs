@@ -1,5 +1,6 @@
 //! Learns how fast reps take photos, so that open visits tell what is coming. Not replicated. Start with [`VisitPace`].
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use crate::limits::URGENT_PHOTOS_MAX;
@@ -103,10 +104,11 @@ impl VisitPace {
 
     /// Computes [`VisitLoad::own`]. A worker that has had no such photos counts like the market's middle machine.
     fn own_rate(&mut self, state: &State, fleet: &Fleet, Expected { env, recogniser, .. }: &Expected) -> u64 {
+        let spec = LazyCell::new(|| state.spec_named(*env, recogniser));
         let rate = |unit: &Unit| {
-            let (id, spec) = (unit.worker?, state.spec_named(*env, recogniser)?);
+            let (id, spec) = (unit.worker?, spec.as_ref()?);
             let join = &state.workers.get(id)?.join;
-            if !join.has_recogniser(&spec) || !state.allows(*env, &join.pool.region) {
+            if !join.has_recogniser(spec) || !state.allows(*env, &join.pool.region) {
                 return None;
             }
             let known = self.own_speeds.entry(id).or_default();

@@ -36,6 +36,7 @@ pub(super) fn purchases(
     room: &mut Headroom,
 ) -> Vec<Purchase> {
     let key = |offer: &Offer| (offer.pool.market, offer.quota, offer.vcpus);
+    // The groups keep the order of the offers, so that the best gets the room under the caps first.
     let mut groups: Vec<Vec<Share>> = Vec::new();
     for (offer, count) in offers.iter().zip(counts).filter(|(_, count)| **count > 0) {
         let goes_with = |lead: &Offer| {
@@ -105,9 +106,7 @@ pub(super) fn launches(mut purchases: Vec<Purchase>) -> Vec<Buy> {
 /// Splits a launch into one for each zone, with its first pool. If the caps have reduced the launch, each zone gets
 /// proportionally fewer machines.
 fn by_zone<'o, 'a>(wanted: &LaunchSpec, shares: &[Share<'o, 'a>]) -> Vec<(LaunchSpec, &'o Offer<'a>)> {
-    let meant =
-        |shares: &mut dyn Iterator<Item = &Share>| shares.map(|(_, count)| u64::from(*count)).sum::<u64>();
-    let whole = meant(&mut shares.iter()).max(1);
+    let whole = shares.iter().map(|(_, count)| u64::from(*count)).sum::<u64>();
     let (mut zones, mut meant_before, mut before) = (BTreeSet::new(), 0, 0);
     let mut apart = Vec::new();
     for (first, _) in shares
@@ -115,8 +114,9 @@ fn by_zone<'o, 'a>(wanted: &LaunchSpec, shares: &[Share<'o, 'a>]) -> Vec<(Launch
         .filter(|(offer, _)| zones.insert(&offer.pool.zone_id))
     {
         let zone = &first.pool.zone_id;
-        meant_before += meant(&mut shares.iter().filter(|(offer, _)| offer.pool.zone_id == *zone));
-        let up_to = (meant_before * u64::from(wanted.count)).div_ceil(whole) as u32;
+        let there = shares.iter().filter(|(offer, _)| offer.pool.zone_id == *zone);
+        meant_before += there.map(|(_, count)| u64::from(*count)).sum::<u64>();
+        let up_to = (meant_before * u64::from(wanted.count)).div_ceil(whole.max(1)) as u32;
         let mut own = wanted.clone();
         own.count = up_to - std::mem::replace(&mut before, up_to);
         own.choices.retain(|choice| choice.zone_id == *zone);

@@ -91,10 +91,12 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Option<(Shor
         None if any(NotChosen::Schedule) => ShortageCause::Schedule,
         None => ShortageCause::AllClosed,
     };
-    let closed = others.iter().filter(|(.., why)| *why == NotChosen::Closed);
+    let closed = others
+        .iter()
+        .filter(|(.., why)| offers.is_empty() && *why == NotChosen::Closed);
     let ready = closed.filter_map(|(pool, ..)| {
         let opens = fleet.pools.get(pool)?.closed_until?.max(now);
         Some(Time(opens.0.saturating_add(ready_in(fleet, pool))))
     });
-    Some((cause, ready.min().filter(|_| offers.is_empty())))
+    Some((cause, ready.min()))
 }

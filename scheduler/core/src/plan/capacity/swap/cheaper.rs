@@ -1,6 +1,7 @@
 //! Moves work from on-demand machines, and from spot machines that have run for long, to a cheaper spot pool. This is
 //! the way back to spot after a rebound.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -74,7 +75,7 @@ pub fn changes<'a>(
         saves,
     } = swaps.min_by_key(|swap| Reverse(swap.saves - swap.costs))?;
     let replaces = Vec::from_iter(dear.iter().map(|machine| machine.unit));
-    let rest = change::without(fleet, &replaces);
+    let rest = LazyCell::new(|| change::without(fleet, &replaces));
     // Work that will soon be over needs no replacement.
     let goes_on = fleet
         .last_work

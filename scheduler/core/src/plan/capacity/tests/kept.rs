@@ -267,6 +267,12 @@ fn one_that_starts_only_to_save_time_says_so() {
     fleet.stopped = vec![resting(0, true)];
     let because = &plan(&fleet).start[0].reason;
     assert_eq!((because.photos, because.missing), (1_000, 0));
+    // The first two machines meet the deadline, so the third only saves time.
+    fleet.units.clear();
+    fleet.needs[0].due = vec![(Some(later(600)), 1_000)];
+    fleet.stopped = (0..3).map(|n| resting(n, true)).collect();
+    let missing = Vec::from_iter(plan(&fleet).start.iter().map(|start| start.reason.missing));
+    assert_eq!(missing, [1_000, 420, 0]);
 }
 
 #[test]

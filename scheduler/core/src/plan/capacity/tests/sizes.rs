@@ -112,6 +112,44 @@ fn what_is_less_than_a_large_machines_work_is_for_small_ones() {
     // If the leftover photos nearly fill a large machine, another large machine is bought instead of small ones.
     let scale = plan(&wants(7_800));
     assert_eq!(types(&scale), [("m4.10xlarge", 2)]);
+    // A large purchase ends with small machines too.
+    assert_eq!(
+        types(&plan(&wants(40_000))),
+        [("m4.10xlarge", 10), ("m4.large", 4)]
+    );
+}
+
+#[test]
+fn a_large_launch_names_further_pools_whatever_it_is_for() {
+    let dearer = Kind {
+        name: "m5.large",
+        price: 24_000,
+        ..SMALL
+    };
+    let named = |photos: u64, at_least: u32| {
+        let mut fleet = wants(photos);
+        fleet.market = sells(&[SMALL, Kind { ..dearer }]);
+        fleet.control.policy.share = crate::policy::WHOLE;
+        fleet.control.policy.schedules = vec![Schedule {
+            name: "all day".into(),
+            cron: "0 0 * * *".into(),
+            time_zone: "UTC".into(),
+            lasts: 24 * 60 * MINUTE,
+            recogniser: "shelf".into(),
+            at_least,
+            at_most: None,
+            types: Vec::new(),
+        }];
+        let choices = plan(&fleet).buy.into_iter().flat_map(|buy| buy.wanted.choices);
+        Vec::from_iter(choices.map(|choice| choice.instance_type))
+    };
+    // One of these machines does 206 photos in time.
+    for (photos, at_least) in [(40 * 206, 0), (0, 49)] {
+        assert_eq!(named(photos, at_least), ["m4.large"]);
+    }
+    for (photos, at_least) in [(60 * 206, 0), (0, 50)] {
+        assert_eq!(named(photos, at_least), ["m4.large", "m5.large"]);
+    }
 }
 
 #[test]
