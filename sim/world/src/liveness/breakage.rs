@@ -71,6 +71,7 @@ pub const NEEDS: [(Scope, &[Symptom]); 16] = {
         (Scope::Gallery, &[Refuses, Hangs]),
         (Scope::Process, &[Leaks, Wears]),
         (Scope::Process, &[Outgrows]),
+        // `Noticed` stands twice, so that more seeds have it.
         (Scope::Market, &[Noticed, Noticed, Taken]),
         (Scope::Machine, &[Trickles]),
         (Scope::Machine, &[Cut, Unready]),

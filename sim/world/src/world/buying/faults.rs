@@ -3,11 +3,10 @@
 use rebound_core::limits::LAUNCH_VALID;
 use rebound_pricer::pool::on_demand;
 use rebound_sim::cloud::CloudFault;
+use rebound_sim::play::market::NOTICE;
 
 use super::*;
 
-/// The cloud gives notice this long before it takes a machine back, in µs.
-pub(super) const NOTICE: u64 = 120 * SECOND;
 /// A lost zone loses its machines within this time, in µs.
 const ZONE_WITHIN: u64 = 180 * SECOND;
 /// Share of [`FaultKind::LostAnswer`] faults in which the cloud answers no call at all for a while (an outage), in ppm.

@@ -5,8 +5,8 @@
 //! the rule allows.
 
 use rebound_core::limits::{CALL_BACKOFF_MAX, WORKER_LEASE};
+use rebound_sim::play::market::NOTICE;
 
-use super::faults::NOTICE;
 use super::*;
 use crate::hosts::Server;
 

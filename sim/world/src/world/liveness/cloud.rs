@@ -314,7 +314,7 @@ impl World {
         } else if symptoms.contains(&Symptom::Taken)
             && run.cloud.inner.instances[id].pool.market == Market::Spot
         {
-            run.cloud.inner.reclaim(now, id);
+            return self.take_back(id);
         }
         let machine = &run.cloud.inner.instances[id];
         if !machine.is_on() || symptoms.contains(&Symptom::Mute) {
