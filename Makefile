@@ -307,13 +307,13 @@ weeks: test-build ## A wave on each weekday of four simulated weeks, with and wi
 	@$(ENV) $(LONG) each_morning
 
 .PHONY: tables
-tables: build ## Tuned policies on twelve scenarios, and ours without its parts: docs/reference/TABLES.md; an hour or more
-	@echo "tables: plays policies on twelve scenarios, and writes docs/reference/TABLES.md. An hour or more."
+tables: build ## Tuned policies on twelve scenarios, and ours without its parts: docs/reference/TABLES.md; half an hour or more
+	@echo "tables: plays policies on twelve scenarios, and writes docs/reference/TABLES.md. Half an hour or more."
 	@$(ENV) python3 scenarios/tables.py $(REBOUND)
 
 .PHONY: deadlines
-deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/reference/TABLES.md; about half an hour
-	@echo "deadlines: plays all policies with five deadlines, and writes docs/reference/TABLES.md. About half an hour."
+deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/reference/TABLES.md; about ten minutes
+	@echo "deadlines: plays all policies with five deadlines, and writes docs/reference/TABLES.md. About ten minutes."
 	@$(ENV) python3 scenarios/deadlines.py $(REBOUND)
 
 .PHONY: queue
