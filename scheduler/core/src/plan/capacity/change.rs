@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
-use super::floor::{self, Floor, FloorGuard};
+use super::floor::{Floor, FloorGuard};
 use super::headroom::Headroom;
 use super::shortfall::shortfalls;
 use super::{Buy, Capped, NotChosen, Release, Scale};
 use crate::limits::DRAINS_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Unit};
-use crate::types::Time;
+use crate::types::{InstanceId, Time, WorkerId};
 
 /// A change of the fleet that a rule proposes. Amounts are in millionths of USD.
 #[derive(Default)]
@@ -111,13 +111,15 @@ fn is_enough(now: Time, fleet: &Fleet, floors: &[Floor], buy: &Buy, replaces: &[
     let Some(old) = replaces.first() else {
         return true;
     };
-    // The old machine stays until the new ones work.
-    let mut at_once = buy.clone();
-    at_once.reason.ready_in = 0;
-    let after = with(now, without(fleet, &[old]), &[at_once]);
+    // Look at the round in which the new machines work. Among machines of one price, a floor may keep the old one.
+    let mut then = with(now, fleet.clone(), std::slice::from_ref(buy));
+    for new in &mut then.units[fleet.units.len()..] {
+        (new.machine, new.worker) = (Some(InstanceId::default()), Some(WorkerId::default()));
+        (new.ready, new.price.0) = (now, new.price.0 + 1);
+    }
     (buy.wanted.count >= buy.reason.machines || replaces.len() > 1)
-        && floors.iter().all(|floor| floor::is_met(&after, floor))
-        && shortfalls(now, &after).is_empty()
+        && FloorGuard::new(&then, floors.iter()).holds_without(old)
+        && shortfalls(now, &without(&then, &[old])).is_empty()
 }
 
 /// Shortens `gone` until the photos that have enough machines still have enough without these. Even an idle machine can

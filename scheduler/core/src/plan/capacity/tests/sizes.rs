@@ -83,6 +83,19 @@ pub(super) fn types(scale: &Scale) -> Vec<(&str, u32)> {
     all
 }
 
+fn all_day(at_least: u32) -> Schedule {
+    Schedule {
+        name: "all day".into(),
+        cron: "0 0 * * *".into(),
+        time_zone: "UTC".into(),
+        lasts: 24 * 60 * MINUTE,
+        recogniser: "shelf".into(),
+        at_least,
+        at_most: None,
+        types: Vec::new(),
+    }
+}
+
 #[test]
 fn a_visit_of_a_few_photos_starts_no_large_machine() {
     // A thousand photos cost the same on both types. By cost and name alone, the large one would be chosen.
@@ -120,6 +133,37 @@ fn what_is_less_than_a_large_machines_work_is_for_small_ones() {
 }
 
 #[test]
+fn no_replacement_is_bought_that_a_schedule_would_not_keep() {
+    // The old machine costs 0.100 USD an hour. The new one is twice as fast, and a schedule keeps the cheaper of the two.
+    let swaps = |price: u64| {
+        let faster = Kind {
+            name: "m4.xlarge",
+            vcpus: 4,
+            price,
+        };
+        let mut fleet = wants(0);
+        let mut market = Arc::unwrap_or_clone(sells(&[SMALL, faster]));
+        let is_offered =
+            |pool: &Pool| (pool.instance_type == SMALL.name) == (pool.market == Market::OnDemand);
+        market.pools = market
+            .pools
+            .iter()
+            .filter(|(pool, _)| is_offered(pool))
+            .map(|(pool, quote)| (pool.clone(), quote.clone()))
+            .collect();
+        (fleet.market, fleet.needs) = (Arc::new(market), Vec::new());
+        fleet.control.policy.schedules = vec![all_day(1)];
+        fleet.units = vec![Unit {
+            since: Some(Time(NOW.0 - 600 * MINUTE)),
+            price: MicroUsd(100_000),
+            ..working(1, pool_of(SMALL.name, "a", Market::OnDemand), Some(NOW))
+        }];
+        plan(&fleet).buy.len()
+    };
+    assert_eq!([90_000, 100_000, 110_000].map(swaps), [1, 0, 0]);
+}
+
+#[test]
 fn a_large_launch_names_further_pools_whatever_it_is_for() {
     let dearer = Kind {
         name: "m5.large",
@@ -130,16 +174,7 @@ fn a_large_launch_names_further_pools_whatever_it_is_for() {
         let mut fleet = wants(photos);
         fleet.market = sells(&[SMALL, Kind { ..dearer }]);
         fleet.control.policy.share = crate::policy::WHOLE;
-        fleet.control.policy.schedules = vec![Schedule {
-            name: "all day".into(),
-            cron: "0 0 * * *".into(),
-            time_zone: "UTC".into(),
-            lasts: 24 * 60 * MINUTE,
-            recogniser: "shelf".into(),
-            at_least,
-            at_most: None,
-            types: Vec::new(),
-        }];
+        fleet.control.policy.schedules = vec![all_day(at_least)];
         let choices = plan(&fleet).buy.into_iter().flat_map(|buy| buy.wanted.choices);
         Vec::from_iter(choices.map(|choice| choice.instance_type))
     };
