@@ -36,10 +36,10 @@ pub(in crate::plan::capacity) fn keep_healthiest(
     }
 }
 
-/// True if a burst is at its end: no photos arrive, and each of those left has a slot on a sound worker. A probe would
-/// start while idle machines end, and would find no photo to read.
+/// True if a burst is at its end: no photos arrive, and each of those left has a slot on a sound machine, which may
+/// still be starting. A probe would start while idle machines end, and would find no photo to read.
 fn is_ending(now: Time, fleet: &Fleet, need: &Need) -> bool {
-    let is_sound = |unit: &&Unit| unit.works() && unit.speeds.contains_key(&need.spec);
+    let is_sound = |unit: &&Unit| !unit.leaves && unit.speeds.contains_key(&need.spec);
     let sound = fleet.units.iter().filter(is_sound);
     let slots: u64 = sound.map(|unit| u64::from(unit.slots_for(need.spec))).sum();
     let is_quiet = |at: Time| now.0.saturating_sub(at.0) > ARRIVING;

@@ -264,16 +264,19 @@ fn spot_above_the_price_on_demand_is_not_asked_for() {
 
 #[test]
 fn no_probe_is_bought_for_the_last_photos_of_a_burst() {
-    let probes = |photos, quiet_for: u64| {
+    let probes = |machine: &Unit, photos, quiet_for: u64| {
         let mut fleet = fleet(&[(Some(later(900)), photos)]);
-        fleet.units = vec![working(1, spot("b"), None)];
+        fleet.units = vec![machine.clone()];
         fleet.last_work = Some(Time(NOW.0 - quiet_for * SECOND));
         fail(&mut fleet, Fault::NoJoin, NOW);
         let mut buys = plan(&fleet).buy.into_iter();
         buys.any(|buy| matches!(buy.reason.ahead, Some(AheadReason::Probe(_))))
     };
-    // The worker has four slots.
-    assert_eq!([probes(4, 9), probes(4, 1), probes(5, 9)], [false, true, true]);
+    // Each machine has four slots.
+    for machine in [working(1, spot("b"), None), unit(spot("b"), later(30))] {
+        let bought = [(4, 9), (4, 1), (5, 9)].map(|(photos, quiet_for)| probes(&machine, photos, quiet_for));
+        assert_eq!(bought, [false, true, true]);
+    }
 }
 
 /// Notes that a machine of the pool `spot("a")` has failed `at` this time.
