@@ -63,7 +63,7 @@ pub struct Agent {
 }
 
 /// How long a hanging photo takes until its recogniser is killed, in µs.
-const HANGS_FOR: u64 = 5 * SECOND;
+pub const HANGS_FOR: u64 = 5 * SECOND;
 
 impl Agent {
     /// Creates an agent that is down.

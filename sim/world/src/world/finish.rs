@@ -13,6 +13,7 @@ use rebound_core::types::*;
 use rebound_sim::model::Model;
 
 use super::{Counters, SimEvent, World};
+use crate::agents::HANGS_FOR;
 use crate::agents::answer;
 use crate::check::records;
 use crate::check::replay::Replay;
@@ -94,9 +95,10 @@ impl World {
         let turns =
             (self.clients.len() as u64 + announced) / least(|one| one.jobs, settings.live_jobs_max) + 1;
         let turns = turns.max(photos / settings.photos_waiting_max + 1);
-        // A bad photo may hang in each of its attempts, and then takes much longer than `WORK`. But there are few such
-        // photos, and `WORK` is a generous average.
-        let work = photos * WORK / slots;
+        // A quarter of the bad photos hang in each attempt. From the second on, such a photo has its worker to itself.
+        let hanging = photos * self.faults.ppm(FaultKind::Poison) / 4_000_000;
+        let alone = hanging * (settings.max_attempts - 1) * HANGS_FOR / self.faults.load.agents.max(1);
+        let work = photos * WORK / slots + alone;
         let abandoned = if settings.open_for <= MINUTE {
             settings.open_for
         } else {

@@ -1,10 +1,12 @@
 //! Checks two invariants. M5: while demand stays the same, the cluster does not alternate between buying and releasing
 //! machines; nor does it release idle ones too early. M6: it does not flood the cloud with calls or act on old prices.
 
-use rebound_core::event::{Event, Fact};
+use std::collections::BTreeSet;
+
+use rebound_core::event::{Cause, Event, Fact};
 use rebound_core::limits::{BILLED_MIN, CALL_BACKOFF, CALL_BACKOFF_MAX};
 use rebound_core::plan::Fleet;
-use rebound_core::plan::{AheadReason, Scale};
+use rebound_core::plan::{AheadReason, Scale, Sizing};
 use rebound_core::policy::WHOLE;
 use rebound_core::state::ClosureReason;
 use rebound_core::state::{EndReason, Termination};
@@ -189,6 +191,8 @@ fn about(call: &CloudCall) -> Vec<CallSubject> {
 pub(super) struct FlapChecks {
     trend: Trend,
     closed: BTreeMap<Pool, Closed>,
+    /// The tasks of which an attempt has failed.
+    failed: BTreeSet<(JobId, u64)>,
     /// Events up to this log index have been checked.
     judged: Index,
     /// For each call to the cloud: how many of its tries were answered or timed out, and when the calling server learns
@@ -238,16 +242,17 @@ impl World {
             }
             _ => false,
         };
-        let says = if follows {
-            Signal::Nothing
-        } else {
-            signal(&event.fact)
+        let says = match &event.fact {
+            _ if follows => Signal::Nothing,
+            Fact::Launched { because, .. } if self.is_for_failed_photos(because) => Signal::Replaces,
+            fact => signal(fact),
         };
-        if self.trace.is_on() {
-            self.trace
-                .line(self.now, "-", "fact", &format!("{:?}", event.fact));
-        }
         let Some(buying) = &mut self.buying else { return };
+        if let (Fact::Requeued { task, cause, .. }, Some(job)) = (&event.fact, event.job)
+            && !matches!(cause, Cause::WorkerLost | Cause::TakenBack | Cause::Released)
+        {
+            buying.flap_checks.failed.insert((job, *task));
+        }
         let turns = buying.flap_checks.trend.update(says);
         if turns > TURNS_MAX {
             buying.flap_checks.trend = Trend::default();
@@ -259,6 +264,22 @@ impl World {
         if let Some(wrong) = wrong {
             self.checks.violated(wrong);
         }
+    }
+
+    /// True if all photos of a launch have failed before. They need a machine that differs from those that are there,
+    /// so the new one is a replacement.
+    fn is_for_failed_photos(&self, because: &Sizing) -> bool {
+        let (Some(state), Some(buying)) = (self.newest_state(), &self.buying) else {
+            return false;
+        };
+        let waits = |(job, task): &&(JobId, u64)| {
+            state.jobs.get(*job).is_some_and(|(env, record)| {
+                let retry = state.retries.get(env, *job, *task).unwrap_or_default();
+                record.spec == because.spec && retry.waiting.is_some()
+            })
+        };
+        let failed = buying.flap_checks.failed.iter().filter(waits).count();
+        (1..=failed as u64).contains(&because.photos)
     }
 
     /// Returns a violation of invariant M6 if a pool that had no machine is closed for too long or too short a time.

@@ -131,10 +131,9 @@ impl Liveness {
                 )
             };
             total += took;
-            let remedy = process
-                .wear
-                .record(outcome.as_ref().err().map(|failure| failure.cause), wears_out);
-            if remedy != Remedy::Keep {
+            let cause = outcome.as_ref().err().map(|failure| failure.cause);
+            let remedy = process.wear.record(cause, wears_out);
+            if remedy != Remedy::Keep || matches!(cause, Some(Cause::Crashed | Cause::Timeout)) {
                 *process = Process::default();
             }
             if remedy != Remedy::ReadAgain {
