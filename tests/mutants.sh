@@ -61,6 +61,7 @@ missed="$out/core/mutants.out/missed.txt"
 if [ -s "$missed" ]; then
   mkdir -p "$out/world/mutants.out"
   cargo mutants --list --package rebound-core | grep -vxFf "$missed" >"$out/world/mutants.out/caught.txt"
-  # On the unchanged source, cargo-mutants would run the core's tests again. They say nothing of the simulator's time.
-  hunt world "${TIMEOUT:-900}" --package rebound-core --iterate --baseline skip
+  # The unchanged source must pass the simulator's tests too, and shows how long they take. By itself, cargo-mutants
+  # would run only the core's tests there.
+  hunt world "${TIMEOUT:-}" --package rebound-core --iterate --cargo-arg=--package=rebound-world
 fi
