@@ -9,7 +9,7 @@ use super::shortfall::shortfalls;
 use super::{Buy, Capped, NotChosen, Release, Scale};
 use crate::limits::DRAINS_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Unit};
-use crate::types::{InstanceId, Time, WorkerId};
+use crate::types::Time;
 
 /// A change of the fleet that a rule proposes. Amounts are in millionths of USD.
 #[derive(Default)]
@@ -111,15 +111,17 @@ fn is_enough(now: Time, fleet: &Fleet, floors: &[Floor], buy: &Buy, replaces: &[
     let Some(old) = replaces.first() else {
         return true;
     };
-    // Look at the round in which the new machines work. Among machines of one price, a floor may keep the old one.
-    let mut then = with(now, fleet.clone(), std::slice::from_ref(buy));
-    for new in &mut then.units[fleet.units.len()..] {
-        (new.machine, new.worker) = (Some(InstanceId::default()), Some(WorkerId::default()));
-        (new.ready, new.price.0) = (now, new.price.0 + 1);
+    if buy.wanted.count < buy.reason.machines && replaces.len() == 1 {
+        return false;
     }
-    (buy.wanted.count >= buy.reason.machines || replaces.len() > 1)
-        && FloorGuard::new(&then, floors.iter()).holds_without(old)
-        && shortfalls(now, &without(&then, &[old])).is_empty()
+    // The old machine stays until the new ones work, so their boot does not count.
+    let mut after = without(fleet, &[old]);
+    let new = machines_of(fleet, buy, now);
+    after.units.extend_from_slice(&new);
+    FloorGuard::new(fleet, floors.iter())
+        .with(&new)
+        .holds_without(old)
+        && shortfalls(now, &after).is_empty()
 }
 
 /// Shortens `gone` until the photos that have enough machines still have enough without these. Even an idle machine can
@@ -149,12 +151,23 @@ pub(super) fn without(fleet: &Fleet, gone: &[&Unit]) -> Fleet {
 
 /// The fleet with the machines of these launches, as requested but not yet ready.
 pub(super) fn with(now: Time, mut fleet: Fleet, buys: &[Buy]) -> Fleet {
-    for Buy { wanted, reason } in buys {
-        if let Some(choice) = wanted.choices.first() {
-            let (pool, ready) = (wanted.pool(choice), Time(now.0.saturating_add(reason.ready_in)));
-            let unit = Unit::coming(&fleet.market, &fleet.needs, &pool, ready, choice.price);
-            fleet.units.extend(vec![unit; wanted.count as usize]);
-        }
+    for buy in buys {
+        let new = machines_of(&fleet, buy, Time(now.0.saturating_add(buy.reason.ready_in)));
+        fleet.units.extend(new);
     }
     fleet
+}
+
+/// The machines of a launch, if its first pool delivers them by `ready`.
+fn machines_of(fleet: &Fleet, Buy { wanted, .. }: &Buy, ready: Time) -> Vec<Unit> {
+    wanted.choices.first().map_or(Vec::new(), |choice| {
+        let unit = Unit::coming(
+            &fleet.market,
+            &fleet.needs,
+            &wanted.pool(choice),
+            ready,
+            choice.price,
+        );
+        vec![unit; wanted.count as usize]
+    })
 }

@@ -177,22 +177,23 @@ pub fn is_met(fleet: &Fleet, floor: &Floor) -> bool {
     machines >= floor.machines && rate >= floor.rate
 }
 
-/// Sort key that decides which machines a schedule keeps: the cheapest come first.
-type KeepRank<'a> = (MicroUsd, Option<&'a InstanceId>);
+/// Sort key that decides which machines a schedule keeps: the cheapest come first. A machine that has no id yet may
+/// lose a tie, so it comes last.
+type KeepRank<'a> = (MicroUsd, bool, Option<&'a InstanceId>);
 
 fn keep_rank(unit: &Unit) -> KeepRank<'_> {
-    (unit.price, unit.machine.as_ref())
+    (unit.price, unit.is_starting(), unit.machine.as_ref())
 }
 
 /// A schedule or a visit keeps the cheapest working machines. Returns the sort key of the last machine that it keeps; `None` if
 /// fewer machines work than the schedule asks for, or if the floor has another reason. Without this order, a large
 /// machine from a burst could stay while a small one that was bought for the schedule is released.
-fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<KeepRank<'a>> {
+fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor, coming: &'a [Unit]) -> Option<KeepRank<'a>> {
     let is_scheduled = matches!(floor.reason, AheadReason::Schedule { .. } | AheadReason::Visit);
     let last = (floor.machines as usize)
         .checked_sub(1)
         .filter(|_| is_scheduled)?;
-    let working = fleet.units.iter().filter(|unit| unit.works());
+    let working = fleet.units.iter().filter(|unit| unit.works()).chain(coming);
     let counted = working.filter(|unit| counts(fleet, floor, &unit.pool).is_some());
     let mut all: Vec<KeepRank> = counted.map(keep_rank).collect();
     all.sort_unstable();
@@ -205,6 +206,7 @@ pub struct FloorGuard<'a> {
     fleet: &'a Fleet,
     floors: Vec<&'a Floor>,
     gone: Vec<&'a Unit>,
+    coming: &'a [Unit],
     /// One entry for each floor (a minimum of machines). It has the number of machines that count for the floor, and
     /// their total throughput. For a schedule, it also has the sort key of the most expensive machine that the schedule
     /// keeps. Computed on first use, since most plans release nothing.
@@ -219,6 +221,7 @@ impl<'a> FloorGuard<'a> {
             fleet,
             floors: floors.collect(),
             gone: Vec::new(),
+            coming: &[],
             have: None,
         }
     }
@@ -231,13 +234,14 @@ impl<'a> FloorGuard<'a> {
             fleet,
             floors,
             gone,
+            coming,
             have,
         } = self;
         let works = |unit: &&Unit| unit.works() && gone.iter().all(|other| other.machine != unit.machine);
-        let fleet = *fleet;
+        let (fleet, coming) = (*fleet, *coming);
         let count = |floor: &&Floor| {
-            let (machines, rate) = self::have(fleet, floor, fleet.units.iter().filter(works));
-            (machines, rate, last_to_stay(fleet, floor))
+            let (machines, rate) = self::have(fleet, floor, fleet.units.iter().filter(works).chain(coming));
+            (machines, rate, last_to_stay(fleet, floor, coming))
         };
         let have = have.get_or_insert_with(|| floors.iter().map(count).collect());
         let spare = |rate| fleet.control.policy.with_spare(rate);
@@ -246,6 +250,11 @@ impl<'a> FloorGuard<'a> {
             let stays = last.is_some_and(|last| keep_rank(unit) <= last);
             own.is_none_or(|own| !stays && *machines > floor.machines && *rate >= spare(floor.rate) + own)
         })
+    }
+
+    /// Counts machines that are not bought yet as working.
+    pub fn with(self, coming: &'a [Unit]) -> Self {
+        FloorGuard { coming, ..self }
     }
 
     /// Counts machines as released.

@@ -132,35 +132,70 @@ fn what_is_less_than_a_large_machines_work_is_for_small_ones() {
     );
 }
 
+/// No photos, and an on-demand machine that has long cost 0.100 USD an hour. A spot machine is twice as fast, for `price`.
+fn beside_a_faster_spot_pool(price: u64) -> Fleet {
+    let faster = Kind {
+        name: "m4.xlarge",
+        vcpus: 4,
+        price,
+    };
+    let mut fleet = wants(0);
+    let mut market = Arc::unwrap_or_clone(sells(&[SMALL, faster]));
+    let is_offered = |pool: &Pool| (pool.instance_type == SMALL.name) == (pool.market == Market::OnDemand);
+    market.pools = market
+        .pools
+        .iter()
+        .filter(|(pool, _)| is_offered(pool))
+        .map(|(pool, quote)| (pool.clone(), quote.clone()))
+        .collect();
+    (fleet.market, fleet.needs) = (Arc::new(market), Vec::new());
+    fleet.units = vec![Unit {
+        since: Some(Time(NOW.0 - 600 * MINUTE)),
+        price: MicroUsd(100_000),
+        ..working(1, pool_of(SMALL.name, "a", Market::OnDemand), Some(NOW))
+    }];
+    fleet
+}
+
 #[test]
 fn no_replacement_is_bought_that_a_schedule_would_not_keep() {
-    // The old machine costs 0.100 USD an hour. The new one is twice as fast, and a schedule keeps the cheaper of the two.
+    // A schedule keeps the cheaper of two machines.
     let swaps = |price: u64| {
-        let faster = Kind {
-            name: "m4.xlarge",
-            vcpus: 4,
-            price,
-        };
-        let mut fleet = wants(0);
-        let mut market = Arc::unwrap_or_clone(sells(&[SMALL, faster]));
-        let is_offered =
-            |pool: &Pool| (pool.instance_type == SMALL.name) == (pool.market == Market::OnDemand);
-        market.pools = market
-            .pools
-            .iter()
-            .filter(|(pool, _)| is_offered(pool))
-            .map(|(pool, quote)| (pool.clone(), quote.clone()))
-            .collect();
-        (fleet.market, fleet.needs) = (Arc::new(market), Vec::new());
+        let mut fleet = beside_a_faster_spot_pool(price);
         fleet.control.policy.schedules = vec![all_day(1)];
-        fleet.units = vec![Unit {
-            since: Some(Time(NOW.0 - 600 * MINUTE)),
-            price: MicroUsd(100_000),
-            ..working(1, pool_of(SMALL.name, "a", Market::OnDemand), Some(NOW))
-        }];
         plan(&fleet).buy.len()
     };
     assert_eq!([90_000, 100_000, 110_000].map(swaps), [1, 0, 0]);
+}
+
+#[test]
+fn a_replacement_must_hold_the_floors_for_which_the_old_machine_counts() {
+    use crate::plan::capacity::change::{Change, choose};
+    use crate::plan::capacity::floor::Floor;
+
+    let mut fleet = beside_a_faster_spot_pool(90_000);
+    fleet.control.policy.schedules = vec![all_day(1)];
+    let buy = plan(&fleet).buy;
+    let is_bought = |recogniser: &str, rate: u128| {
+        let floor = Floor {
+            rate,
+            ..Floor::new(recogniser, 0, AheadReason::Canary)
+        };
+        let swap = Change {
+            replaces: vec![&fleet.units[0]],
+            ..Change::needed(buy.clone())
+        };
+        let mut scale = Scale::default();
+        choose(NOW, &fleet, &[floor], vec![swap], &mut scale);
+        !scale.buy.is_empty()
+    };
+    // The new machine does 500 000 photos in 10^12 µs. The old one may go only if that leaves 5 % to spare.
+    assert!(is_bought("shelf", 476_000));
+    assert!(!is_bought("shelf", 477_000));
+    assert!(
+        is_bought("another", 900_000),
+        "the old machine is of no use to that floor"
+    );
 }
 
 #[test]
