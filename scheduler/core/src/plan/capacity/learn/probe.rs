@@ -36,14 +36,17 @@ pub(in crate::plan::capacity) fn keep_healthiest(
     }
 }
 
-/// True if a burst is at its end: no photos arrive, and each of those left has a slot on a sound machine, which may
-/// still be starting. A probe would start while idle machines end, and would find no photo to read.
-fn is_ending(now: Time, fleet: &Fleet, need: &Need) -> bool {
+/// True if no more machines are needed: the photos are no steady stream, or it has ended, and each has a slot on a sound
+/// machine, which may still be starting. A probe would start while idle machines end, and would find no photo to read.
+fn is_served(now: Time, fleet: &Fleet, need: &Need) -> bool {
     let is_sound = |unit: &&Unit| !unit.leaves && unit.speeds.contains_key(&need.spec);
     let sound = fleet.units.iter().filter(is_sound);
     let slots: u64 = sound.map(|unit| u64::from(unit.slots_for(need.spec))).sum();
     let is_quiet = |at: Time| now.0.saturating_sub(at.0) > ARRIVING;
-    slots >= need.photos().max(1) && fleet.last_work.is_some_and(is_quiet)
+    let is_stream = floor::steady(fleet)
+        .iter()
+        .any(|floor| floor.recogniser == need.recogniser);
+    slots >= need.photos().max(1) && (!is_stream || fleet.last_work.is_some_and(is_quiet))
 }
 
 /// One probe, if machines are wanted and a part is due in which the policy would like to buy. It shares as little as it
@@ -75,7 +78,7 @@ pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
     let needs = fleet
         .needs
         .iter()
-        .filter(|need| !is_ending(now, fleet, need))
+        .filter(|need| !is_served(now, fleet, need))
         .map(|need| (need.spec, &need.recogniser, &need.locality, Some(need)));
     let floors = floors
         .iter()

@@ -2,7 +2,7 @@
 //! case), and in other pools if the best one has no machines.
 
 use super::*;
-use crate::plan::fleet::Locality;
+use crate::plan::fleet::{Forecast, Locality};
 use crate::policy::{Commitment, Escape};
 use crate::state::{Doubt, Fault, Part};
 use crate::types::EnvId;
@@ -263,19 +263,26 @@ fn spot_above_the_price_on_demand_is_not_asked_for() {
 }
 
 #[test]
-fn no_probe_is_bought_for_the_last_photos_of_a_burst() {
-    let probes = |machine: &Unit, photos, quiet_for: u64| {
+fn photos_that_have_slots_get_a_probe_only_while_a_stream_of_them_lasts() {
+    let probes = |machine: &Unit, photos, is_stream: bool, quiet_for: u64| {
         let mut fleet = fleet(&[(Some(later(900)), photos)]);
         fleet.units = vec![machine.clone()];
         fleet.last_work = Some(Time(NOW.0 - quiet_for * SECOND));
+        fleet.forecasts.extend(is_stream.then(|| Forecast {
+            recogniser: "shelf".into(),
+            quarter: Forecast::NOW,
+            rate: 1,
+        }));
         fail(&mut fleet, Fault::NoJoin, NOW);
         let mut buys = plan(&fleet).buy.into_iter();
         buys.any(|buy| matches!(buy.reason.ahead, Some(AheadReason::Probe(_))))
     };
     // Each machine has four slots.
     for machine in [working(1, spot("b"), None), unit(spot("b"), later(30))] {
-        let bought = [(4, 9), (4, 1), (5, 9)].map(|(photos, quiet_for)| probes(&machine, photos, quiet_for));
-        assert_eq!(bought, [false, true, true]);
+        assert!(probes(&machine, 5, false, 9), "a photo has no slot");
+        assert!(probes(&machine, 4, true, 1), "the stream goes on");
+        assert!(!probes(&machine, 4, true, 9), "the stream has ended");
+        assert!(!probes(&machine, 4, false, 1), "a few photos are no stream");
     }
 }
 
