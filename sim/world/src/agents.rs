@@ -63,7 +63,14 @@ pub struct Agent {
 }
 
 /// How long a hanging photo takes until its recogniser is killed, in µs.
-pub const HANGS_FOR: u64 = 5 * SECOND;
+const HANGS_FOR: u64 = 5 * SECOND;
+/// Bad photos are of this many kinds, which are equally common. One kind hangs.
+const BAD_KINDS: u64 = 4;
+
+/// The µs for which `photos` are expected to hang in one attempt each, if `poison_ppm` of a million are bad.
+pub fn time_hanging(photos: u64, poison_ppm: u64) -> u64 {
+    photos * poison_ppm / 1_000_000 / BAD_KINDS * HANGS_FOR
+}
 
 impl Agent {
     /// Creates an agent that is down.
@@ -169,7 +176,7 @@ impl Agent {
             return (took, Ok(answer(uri)));
         }
         let failed = |cause, why| Err(Failure::new(cause, why));
-        match nature / 1_000_000 % 4 {
+        match nature / 1_000_000 % BAD_KINDS {
             0 => (took, failed(v1::Cause::Input, "not an image")),
             1 => (took, failed(v1::Cause::Crashed, "the recogniser died")),
             2 => (HANGS_FOR, failed(v1::Cause::Timeout, "no answer in time")),

@@ -29,6 +29,7 @@ use crate::net::FIRST_AGENT;
 mod account_checks;
 mod arrivals;
 mod checks;
+mod failed_tasks;
 mod faults;
 mod flap_checks;
 mod interruption_checks;

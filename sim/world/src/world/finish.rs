@@ -13,8 +13,7 @@ use rebound_core::types::*;
 use rebound_sim::model::Model;
 
 use super::{Counters, SimEvent, World};
-use crate::agents::HANGS_FOR;
-use crate::agents::answer;
+use crate::agents::{answer, time_hanging};
 use crate::check::records;
 use crate::check::replay::Replay;
 use crate::check::versions::Versions;
@@ -95,9 +94,9 @@ impl World {
         let turns =
             (self.clients.len() as u64 + announced) / least(|one| one.jobs, settings.live_jobs_max) + 1;
         let turns = turns.max(photos / settings.photos_waiting_max + 1);
-        // A quarter of the bad photos hang in each attempt. From the second on, such a photo has its worker to itself.
-        let hanging = photos * self.faults.ppm(FaultKind::Poison) / 4_000_000;
-        let alone = hanging * (settings.max_attempts - 1) * HANGS_FOR / self.faults.load.agents.max(1);
+        // From its second attempt on, a photo that hangs has its worker to itself.
+        let hanging = time_hanging(photos, self.faults.ppm(FaultKind::Poison));
+        let alone = hanging * (settings.max_attempts - 1) / self.faults.load.agents.max(1);
         let work = photos * WORK / slots + alone;
         let abandoned = if settings.open_for <= MINUTE {
             settings.open_for

@@ -286,11 +286,12 @@ impl World {
             (digest >> 64) as u64,
         ]);
         if status.role == RaftRole::Leader {
-            let is_traced = self.trace.is_on();
             self.count_leader_event(status.term, out);
-            for event in out.events.iter().filter(|_| is_traced) {
-                self.trace
-                    .line(self.now, "-", "fact", &format!("{:?}", event.fact));
+            if self.trace.is_on() {
+                for event in &out.events {
+                    self.trace
+                        .line(self.now, "-", "fact", &format!("{:?}", event.fact));
+                }
             }
         }
         self.check_fleet_facts(&out.events);

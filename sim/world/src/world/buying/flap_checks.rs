@@ -1,22 +1,23 @@
 //! Checks two invariants. M5: while demand stays the same, the cluster does not alternate between buying and releasing
 //! machines; nor does it release idle ones too early. M6: it does not flood the cloud with calls or act on old prices.
 
-use std::collections::BTreeSet;
-
-use rebound_core::event::{Cause, Event, Fact};
+use rebound_core::event::{Event, Fact};
 use rebound_core::limits::{BILLED_MIN, CALL_BACKOFF, CALL_BACKOFF_MAX};
 use rebound_core::plan::Fleet;
-use rebound_core::plan::{AheadReason, Scale, Sizing};
+use rebound_core::plan::{AheadReason, Scale};
 use rebound_core::policy::WHOLE;
 use rebound_core::state::ClosureReason;
 use rebound_core::state::{EndReason, Termination};
 use rebound_sim::cloud::BEYOND;
 
+use super::failed_tasks::FailedTasks;
 use super::*;
 
 /// How many times the fleet may switch between growing and shrinking while demand stays the same. It may buy machines
 /// and release them, but not buy again.
 const TURNS_MAX: u32 = 1;
+/// How many machines may be bought in turn for photos that fail, before the photos get the blame.
+const TRIES_MAX: u32 = 3;
 
 /// While the cloud answers, at most one call in this many may repeat an earlier call.
 const AGAIN_PART: u64 = 10;
@@ -34,6 +35,8 @@ const PAID: (u64, u64) = (21, 20);
 pub(super) struct Trend {
     grows: Option<bool>,
     turns: u32,
+    /// Launches for photos that have failed.
+    retries: u32,
 }
 
 /// What an event of an applied entry (a fact) says about the number of machines, for [`Trend`].
@@ -43,6 +46,8 @@ enum Signal {
     Goes(bool),
     /// A machine is bought to replace another one.
     Replaces,
+    /// A machine is bought for photos that have failed on the others.
+    Retries,
     /// Demand may have changed: the count of changes of direction starts again.
     Asks,
     Nothing,
@@ -55,6 +60,12 @@ impl Trend {
         match signal {
             Signal::Nothing => {}
             Signal::Asks => *self = Trend::default(),
+            // The policy tries a few machines before it blames the photos. Under a cap, each must go before the next comes.
+            Signal::Retries if self.retries < TRIES_MAX => {
+                (self.grows, self.turns) = (Some(true), 0);
+                self.retries += 1;
+            }
+            Signal::Retries => return self.update(Signal::Goes(true)),
             Signal::Replaces => {
                 // If the fleet has only shrunk so far, buying a replacement does not count as a change of direction.
                 if self.turns == 0 && self.grows == Some(false) {
@@ -191,8 +202,7 @@ fn about(call: &CloudCall) -> Vec<CallSubject> {
 pub(super) struct FlapChecks {
     trend: Trend,
     closed: BTreeMap<Pool, Closed>,
-    /// The tasks of which an attempt has failed.
-    failed: BTreeSet<(JobId, u64)>,
+    failed: FailedTasks,
     /// Events up to this log index have been checked.
     judged: Index,
     /// For each call to the cloud: how many of its tries were answered or timed out, and when the calling server learns
@@ -242,17 +252,21 @@ impl World {
             }
             _ => false,
         };
-        let says = match &event.fact {
-            _ if follows => Signal::Nothing,
-            Fact::Launched { because, .. } if self.is_for_failed_photos(because) => Signal::Replaces,
-            fact => signal(fact),
+        let mut says = if follows {
+            Signal::Nothing
+        } else {
+            signal(&event.fact)
         };
         let Some(buying) = &mut self.buying else { return };
-        if let (Fact::Requeued { task, cause, .. }, Some(job)) = (&event.fact, event.job)
-            && !matches!(cause, Cause::WorkerLost | Cause::TakenBack | Cause::Released)
-        {
-            buying.flap_checks.failed.insert((job, *task));
+        let mut failed = std::mem::take(&mut buying.flap_checks.failed);
+        if let Some(state) = self.newest_state() {
+            failed.record(state, event);
+            if matches!(&event.fact, Fact::Launched { because, .. } if failed.explain(state, because)) {
+                says = Signal::Retries;
+            }
         }
+        let Some(buying) = &mut self.buying else { return };
+        buying.flap_checks.failed = failed;
         let turns = buying.flap_checks.trend.update(says);
         if turns > TURNS_MAX {
             buying.flap_checks.trend = Trend::default();
@@ -264,22 +278,6 @@ impl World {
         if let Some(wrong) = wrong {
             self.checks.violated(wrong);
         }
-    }
-
-    /// True if all photos of a launch have failed before. They need a machine that differs from those that are there,
-    /// so the new one is a replacement.
-    fn is_for_failed_photos(&self, because: &Sizing) -> bool {
-        let (Some(state), Some(buying)) = (self.newest_state(), &self.buying) else {
-            return false;
-        };
-        let waits = |(job, task): &&(JobId, u64)| {
-            state.jobs.get(*job).is_some_and(|(env, record)| {
-                let retry = state.retries.get(env, *job, *task).unwrap_or_default();
-                record.spec == because.spec && retry.waiting.is_some()
-            })
-        };
-        let failed = buying.flap_checks.failed.iter().filter(waits).count();
-        (1..=failed as u64).contains(&because.photos)
     }
 
     /// Returns a violation of invariant M6 if a pool that had no machine is closed for too long or too short a time.
@@ -486,6 +484,17 @@ mod tests {
         assert!(trend.update(Signal::Replaces) > TURNS_MAX, "again and again");
         assert_eq!(trend.update(Signal::Asks), 0);
         assert_eq!(trend.update(Signal::Goes(true)), 0, "there is work for it");
+    }
+
+    #[test]
+    fn only_a_few_machines_are_tried_in_turn_for_photos_that_fail() {
+        let mut trend = Trend::default();
+        let mut another = || {
+            trend.update(Signal::Goes(false));
+            trend.update(Signal::Retries)
+        };
+        assert!((0..TRIES_MAX).all(|_| another() <= TURNS_MAX));
+        assert!(another() > TURNS_MAX);
     }
 
     #[test]
