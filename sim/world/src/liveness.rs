@@ -139,9 +139,10 @@ fn compare(case: &Case, broken: &[Breakage], healthy: &Record, record: &Record, 
 #[cfg(test)]
 mod tests {
     /// In the first two, a frozen machine drains. Its timeouts must not look like slow photos. In the third, EC2 refuses
-    /// only the leader, and its successor must not avoid the region for that. In the last two, a break leaves a visit
-    /// only seconds between a boot and its deadline.
-    const ONCE_FAILED: [u64; 5] = [9_903_045, 8_100_476, 8_200_229, 8_300_460, 8_400_129];
+    /// only the leader, and its successor must not avoid the region for that. In the next two, a break leaves a visit
+    /// only seconds between a boot and its deadline. In the last, a spare starts in a frozen region, and must not get a
+    /// photo's last attempt while it hangs on others.
+    const ONCE_FAILED: [u64; 6] = [9_903_045, 8_100_476, 8_200_229, 8_300_460, 8_400_129, 12_750_215];
 
     #[test]
     fn photos_are_read_while_parts_of_the_cloud_stay_broken() {

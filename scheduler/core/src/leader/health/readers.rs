@@ -332,8 +332,11 @@ impl Readers {
                 && !self.distrusted.contains_key(&(id, spec))
                 && !self.condemned.contains(&id)
             {
+                let is_busy = state.runs.held_by(id) > 0;
+                // A new machine may be sick too. If it has other photos, these show that first.
                 let differs = |(_, machine): (_, &Machine)| {
-                    machine.asked() >= health.tries.last
+                    !is_busy
+                        && machine.asked() >= health.tries.last
                         && !round.is_probe(machine)
                         && !state.is_outdated(machine)
                 };
@@ -341,7 +344,7 @@ impl Readers {
                     || self.read.get(&id) >= Some(&health.tries.last)
                     || state.machines.of_worker(id).is_none_or(differs);
                 trust.0.insert(id, is_proven);
-                soon.0.insert(id, is_proven || state.runs.held_by(id) > 0);
+                soon.0.insert(id, is_proven || is_busy);
             }
         }
         let is_stranded = |photo: &(JobId, u64)| {
