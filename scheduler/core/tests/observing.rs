@@ -18,7 +18,7 @@ use rebound_core::state::DecisionKind;
 use rebound_core::state::Started;
 use rebound_core::state::recognisers::{NewVersion, RecogniserCommand};
 use rebound_core::types::*;
-use rebound_core::version::{FIRST, PUSH};
+use rebound_core::version::{FIRST, OUTAGES, PUSH};
 use rebound_core::write::Write as _;
 
 use crate::stage::{EPOCH, Stage};
@@ -461,6 +461,50 @@ fn a_list_of_some_zones_says_nothing_about_the_machines_of_the_others() {
         }
     }
     assert_eq!(asked, [InstanceId("i-unreachable".into())]);
+}
+
+#[test]
+fn a_leap_of_the_clock_does_not_end_a_machine_that_lists_do_not_show_yet() {
+    let mut harness = Harness::at(OUTAGES);
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    let (call, machine) = (launch_call(&mut harness), InstanceId("i-new".into()));
+    let started = vec![Started {
+        id: machine.clone(),
+        zone_id: ZONE.into(),
+        instance_type: TYPE.into(),
+    }];
+    harness.answer(
+        call,
+        CloudOutcome::Launched {
+            started,
+            lacked: Vec::new(),
+        },
+    );
+    harness.pass(1);
+    // A server that starts again cannot tell this from a wall clock that has jumped.
+    harness.stage.crash(harness.server);
+    harness.stage.pause(4 * SIGHT_DELAY_MAX);
+    harness.stage.start(harness.server);
+    assert!(harness.stage.elect());
+    let mut is_live_after = |us: u64| {
+        for _ in 0..us / SECOND {
+            harness.stage.advance(SECOND);
+            for (call, what) in std::mem::take(&mut harness.stage.calls) {
+                if let CloudCall::List { .. } = what {
+                    harness.answer(call, CloudOutcome::Listed(Vec::new()));
+                }
+            }
+        }
+        let state = harness.stage.replica(harness.server).expect("it runs").state();
+        assert!(state.now().0 > EPOCH + 4 * SIGHT_DELAY_MAX);
+        state
+            .machines
+            .get(&machine)
+            .is_some_and(|machine| machine.is_live())
+    };
+    assert!(is_live_after(SIGHT_DELAY_MAX / 2));
+    assert!(!is_live_after(SIGHT_DELAY_MAX));
 }
 
 #[test]

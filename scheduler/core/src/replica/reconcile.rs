@@ -29,13 +29,19 @@ pub fn reconcile(
     brings: impl Fn(LaunchId) -> LaunchProspect,
 ) -> Vec<MachineObservation> {
     let mut told = reconcile_listed(state, begun, found);
+    // What looks like an outage may be a wall clock that has jumped. So it does not count for a machine that no list has
+    // shown running. Such a machine is not charged, so the wait costs nothing.
+    let is_in_sight = |started: Time| begun >= state.outages.after(started, SIGHT_DELAY_MAX);
     let listed: BTreeSet<&InstanceId> = found.iter().map(|one| &one.started.id).collect();
     for (id, machine) in state
         .machines
         .live()
         .filter(|(_, machine)| machine.pool.region == region)
     {
-        let old = begun.0 >= machine.known.0.saturating_add(SIGHT_DELAY_MAX);
+        let old = match machine.running {
+            Some(_) => begun.0 >= machine.known.0.saturating_add(SIGHT_DELAY_MAX),
+            None => is_in_sight(machine.known),
+        };
         if old && !listed.contains(id) {
             told.push(MachineObservation::Gone {
                 machine: id.clone(),
@@ -52,7 +58,7 @@ pub fn reconcile(
         let over = match brings(id) {
             LaunchProspect::Machines => false,
             LaunchProspect::Nothing => begun >= launch.not_after,
-            LaunchProspect::Unknown => begun.0 >= launch.not_after.0.saturating_add(SIGHT_DELAY_MAX),
+            LaunchProspect::Unknown => is_in_sight(launch.not_after),
         };
         if over {
             told.push(MachineObservation::Nothing { launch: id });
