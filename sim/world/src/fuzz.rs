@@ -239,6 +239,13 @@ mod tests {
         assert!(violations.is_empty(), "{violations:#?}");
     }
 
+    /// In this seed a bad photo raises the memory too, and then only a worker that nobody bought is large enough.
+    #[test]
+    fn failed_photos_do_not_wait_for_a_machine_that_is_never_bought() {
+        let violations = run_seed(12_760_099, &FaultFilter::default()).violations;
+        assert!(violations.is_empty(), "{violations:#?}");
+    }
+
     /// `make check` runs this after a change of the core. The next test has other seeds.
     #[test]
     fn six_seeds_hold_the_invariants() {

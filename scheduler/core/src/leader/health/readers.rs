@@ -194,6 +194,7 @@ impl Readers {
             .iter_live()
             .filter(|(_, worker)| worker.state == SessionState::Active)
             .collect();
+        let unfit = std::cell::LazyCell::new(|| unfit(state, &leader.market));
         for spec in specs {
             let can_buy = state
                 .specs
@@ -214,7 +215,10 @@ impl Readers {
                     failed,
                 };
                 self.judge_workers(&case, &before, doubts);
-                self.judge_retries(&case);
+                // No machine is bought for an unfit spec, so its failed photos must not wait for one.
+                if failed.is_empty() || !unfit.contains(&spec) {
+                    self.judge_retries(&case);
+                }
             }
         }
         // A probe's first photos must not end a doubt before their time is known.
