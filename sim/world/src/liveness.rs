@@ -152,6 +152,14 @@ mod tests {
         }
     }
 
+    /// The policy gives machines only four minutes to join, which is less than monitoring waits for a stop.
+    #[test]
+    fn spares_that_never_stop_are_not_replaced_in_silence() {
+        let outcome = super::run(12_790_236, |world| world);
+        assert!(outcome.faults.contains("StopCall Hangs"), "{}", outcome.faults);
+        assert_eq!(outcome.violations, [""; 0]);
+    }
+
     /// The cluster has two regions, and one machine is enough for the visit.
     #[test]
     fn spot_that_never_lasts_holds_a_visit_up_for_three_boots_at_most() {

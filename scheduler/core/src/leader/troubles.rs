@@ -7,6 +7,7 @@ use super::Leader;
 use super::health::failed_photos::may_be_worker_fault;
 use super::health::unfit;
 use crate::event::{Cause, Event, Fact};
+use crate::limits::OBEYS_WITHIN;
 use crate::plan::fleet::MINUTE;
 use crate::policy::Mode;
 use crate::state::recognisers::{Status, Version};
@@ -17,8 +18,6 @@ mod parts;
 
 /// Failures count for this many minutes.
 const FAILING_MINUTES: u64 = 5;
-/// A machine must have ended or stopped this many µs after the decision.
-const OBEYS_WITHIN: u64 = 5 * MINUTE;
 /// So many lists in a row must fail. That takes two minutes or more.
 const LISTS_FAILED: u32 = 8;
 

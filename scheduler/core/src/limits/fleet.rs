@@ -38,6 +38,8 @@ pub const SPEND_HOURS_KEPT: usize = 8 * 24;
 pub const LAUNCH_VALID: u64 = 120 * SECOND;
 /// A stopped machine may be started only within this time after the decision to start it, in µs.
 pub const START_VALID: u64 = 120 * SECOND;
+/// Monitoring objects unless a machine has ended or stopped this many µs after the decision.
+pub const OBEYS_WITHIN: u64 = 300 * SECOND;
 /// A newly launched machine may be missing from the cloud's lists for this long, in µs (EC2 says: "up to a few
 /// minutes"). So even if the answer to a launch is lost, the lists show the launched machines after this time.
 pub const SIGHT_DELAY_MAX: u64 = 300 * SECOND;

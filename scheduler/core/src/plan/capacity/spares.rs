@@ -9,7 +9,7 @@ use super::offers::ranked_offers;
 use super::{
     AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release, shortfall,
 };
-use crate::limits::DRAINS_PER_PLAN_MAX;
+use crate::limits::{DRAINS_PER_PLAN_MAX, OBEYS_WITHIN};
 use crate::plan::fleet::{Fleet, Locality, MINUTE, StoppedSpare, Unit};
 use crate::policy::bill::cost;
 use crate::state::Part;
@@ -417,7 +417,8 @@ fn with_stopped(fleet: &Fleet, units: &[&Unit]) -> Fleet {
 /// Machines to release because the cloud did not stop them within `join_within` and probably never will. They run and
 /// do nothing.
 pub fn stuck(now: Time, fleet: &Fleet) -> Vec<Release> {
-    let within = fleet.control.policy.brakes.join_within;
+    // The next spare may not stop either. So wait until monitoring has long told an operator.
+    let within = fleet.control.policy.brakes.join_within.max(3 * OBEYS_WITHIN);
     let is = |one: &&StoppedSpare| {
         one.stopping
             .is_some_and(|since| now.0.saturating_sub(since.0) > within)
