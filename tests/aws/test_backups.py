@@ -370,8 +370,8 @@ def test_backups_go_on_after_a_hole_and_after_their_deletion(site: Site) -> None
     restart(cluster.servers[0], "")
     cluster.leader()
     visit = Visit(cluster.client("rep"))
-    upload(visit, "a")
-    in_the_hole = now()
+    # Ask the cluster for the time: after a restart, its clock may be behind by more than these uploads take.
+    in_the_hole = visit.put("a", png())["added_at"]
     upload(visit, *(f"{number:02}" for number in range(30)))
     restart(cluster.servers[0], site.backups())
     site.copied(cluster)
