@@ -116,7 +116,7 @@ def end_workers(world, region):
 
 
 def burst(world, region):
-    """3 000 photos on a cluster without workers fill both quotas before a machine has booted. Returns the job."""
+    """3 000 photos that are due soon fill both quotas before a machine has booted. Returns the job."""
     status = world.json("scale", "status")
     assert (status["instances_max"], status["day_usd_max"]) == (2, 1)
     end_workers(world, region)
@@ -124,7 +124,8 @@ def burst(world, region):
 
     photos = [world.module.outputs()["photos"] + "S0001/monday/visit-0001-01.jpg"] * 3000
     began = time.monotonic()
-    done = world.call("submit", *photos, "--recogniser", "shelf", "-o", "json")
+    # On a fast host, the quotas are enough for the default deadline. For this one they never are.
+    done = world.call("submit", *photos, "--recogniser", "shelf", "--deadline", "3m", "-o", "json")
     assert done.returncode in (0, 3), done.stderr
 
     def is_full():

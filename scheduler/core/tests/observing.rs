@@ -16,6 +16,7 @@ use rebound_core::replica::{Answer, Input, Request};
 use rebound_core::state::ClosureReason;
 use rebound_core::state::DecisionKind;
 use rebound_core::state::Started;
+use rebound_core::state::State;
 use rebound_core::state::recognisers::{NewVersion, RecogniserCommand};
 use rebound_core::types::*;
 use rebound_core::version::{FIRST, OUTAGES, PUSH};
@@ -481,6 +482,26 @@ fn a_leap_of_the_clock_does_not_end_a_machine_that_lists_do_not_show_yet() {
             lacked: Vec::new(),
         },
     );
+    outlasts_a_leap(harness, |state| {
+        let machine = state.machines.get(&machine);
+        machine.is_some_and(|machine| machine.is_live())
+    });
+}
+
+#[test]
+fn a_leap_of_the_clock_does_not_end_a_launch_whose_outcome_is_unknown() {
+    let mut harness = Harness::at(OUTAGES);
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    launch_call(&mut harness);
+    let state = harness.stage.replica(harness.server).expect("it runs").state();
+    let (launch, _) = state.launches.live().next().expect("it is committed");
+    outlasts_a_leap(harness, |state| state.launches.live().any(|(id, _)| id == launch));
+}
+
+/// Lets the clock leap, and answers each list with no machine. What `is_live` looks for must last for
+/// [`SIGHT_DELAY_MAX`] after the leap, and then end.
+fn outlasts_a_leap(mut harness: Harness, is_live: impl Fn(&State) -> bool) {
     harness.pass(1);
     // A server that starts again cannot tell this from a wall clock that has jumped.
     harness.stage.crash(harness.server);
@@ -498,10 +519,7 @@ fn a_leap_of_the_clock_does_not_end_a_machine_that_lists_do_not_show_yet() {
         }
         let state = harness.stage.replica(harness.server).expect("it runs").state();
         assert!(state.now().0 > EPOCH + 4 * SIGHT_DELAY_MAX);
-        state
-            .machines
-            .get(&machine)
-            .is_some_and(|machine| machine.is_live())
+        is_live(state)
     };
     assert!(is_live_after(SIGHT_DELAY_MAX / 2));
     assert!(!is_live_after(SIGHT_DELAY_MAX));

@@ -289,16 +289,18 @@ impl Health {
                 .for_each(|doubt| doubt.retry = round.now);
         }
         self.starts.judge(round, *began, &leader.calls, &mut self.doubts);
+        let unfit = std::cell::LazyCell::new(|| unfit(round.state, &leader.market));
         let evidence = readers::Evidence {
             leader,
             clock_rate,
+            is_unfit: &|spec| unfit.contains(&spec),
             workers: &self.workers,
             failed: &self.failed,
         };
         self.readers.judge(round, evidence, &mut self.doubts);
         if !self.doubts.0.is_empty() {
             self.acquit(round);
-            self.forget(round, &unfit(round.state, &leader.market));
+            self.forget(round, &unfit);
         }
     }
 

@@ -20,7 +20,8 @@ use crate::types::{InstanceId, LaunchId, Time};
 /// A list can lack new machines for up to [`SIGHT_DELAY_MAX`]. So a machine that is not in the list counts as ended
 /// only if the cluster had known it for longer than that when the list was requested. A launch without a call under way
 /// expires at `not_after`, its deadline for calls to the cloud. If a call may have had an effect, the launch expires
-/// [`SIGHT_DELAY_MAX`] later. By then the list would show any machine that the call started.
+/// [`SIGHT_DELAY_MAX`] later. By then the list would show any machine that the call started. For such a launch, and for a
+/// machine that no list has shown running, time without a leader does not count.
 pub fn reconcile(
     state: &State,
     region: &str,

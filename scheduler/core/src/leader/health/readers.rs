@@ -194,7 +194,6 @@ impl Readers {
             .iter_live()
             .filter(|(_, worker)| worker.state == SessionState::Active)
             .collect();
-        let unfit = std::cell::LazyCell::new(|| unfit(state, &leader.market));
         for spec in specs {
             let can_buy = state
                 .specs
@@ -216,7 +215,7 @@ impl Readers {
                 };
                 self.judge_workers(&case, &before, doubts);
                 // No machine is bought for an unfit spec, so its failed photos must not wait for one.
-                if failed.is_empty() || !unfit.contains(&spec) {
+                if failed.is_empty() || !(evidence.is_unfit)(spec) {
                     self.judge_retries(&case);
                 }
             }
@@ -373,6 +372,8 @@ impl Readers {
 pub(super) struct Evidence<'a> {
     pub leader: &'a Leader,
     pub clock_rate: u64,
+    /// True for a spec that is [`unfit`].
+    pub is_unfit: &'a dyn Fn(SpecId) -> bool,
     pub workers: &'a Streaks,
     pub failed: &'a FailedPhotos,
 }

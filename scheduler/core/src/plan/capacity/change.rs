@@ -115,13 +115,16 @@ fn is_enough(now: Time, fleet: &Fleet, floors: &[Floor], buy: &Buy, replaces: &[
         return false;
     }
     // The old machine stays until the new ones work, so their boot does not count.
-    let mut after = without(fleet, &[old]);
     let new = machines_of(fleet, buy, now);
-    after.units.extend_from_slice(&new);
-    FloorGuard::new(fleet, floors.iter())
+    if !FloorGuard::new(fleet, floors.iter())
         .with(&new)
         .holds_without(old)
-        && shortfalls(now, &after).is_empty()
+    {
+        return false;
+    }
+    let mut after = without(fleet, &[old]);
+    after.units.extend(new);
+    shortfalls(now, &after).is_empty()
 }
 
 /// Shortens `gone` until the photos that have enough machines still have enough without these. Even an idle machine can

@@ -414,8 +414,8 @@ fn with_stopped(fleet: &Fleet, units: &[&Unit]) -> Fleet {
     after
 }
 
-/// Machines to release because the cloud did not stop them within `join_within` and probably never will. They run and
-/// do nothing.
+/// Machines to release because the cloud has not stopped them and probably never will. They run and do nothing. The
+/// wait is `join_within`, and at least three times [`OBEYS_WITHIN`].
 pub fn stuck(now: Time, fleet: &Fleet) -> Vec<Release> {
     // The next spare may not stop either. So wait until monitoring has long told an operator.
     let within = fleet.control.policy.brakes.join_within.max(3 * OBEYS_WITHIN);

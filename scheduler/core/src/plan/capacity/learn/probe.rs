@@ -38,14 +38,12 @@ pub(in crate::plan::capacity) fn keep_healthiest(
 
 /// True if no more machines are needed: the photos are no steady stream, or it has ended, and each has a slot on a sound
 /// machine, which may still be starting. A probe would start while idle machines end, and would find no photo to read.
-fn is_served(now: Time, fleet: &Fleet, need: &Need) -> bool {
+fn is_served(now: Time, fleet: &Fleet, streams: &[Floor], need: &Need) -> bool {
     let is_sound = |unit: &&Unit| !unit.leaves && unit.speeds.contains_key(&need.spec);
     let sound = fleet.units.iter().filter(is_sound);
     let slots: u64 = sound.map(|unit| u64::from(unit.slots_for(need.spec))).sum();
     let is_quiet = |at: Time| now.0.saturating_sub(at.0) > ARRIVING;
-    let is_stream = floor::steady(fleet)
-        .iter()
-        .any(|floor| floor.recogniser == need.recogniser);
+    let is_stream = streams.iter().any(|floor| floor.recogniser == need.recogniser);
     slots >= need.photos().max(1) && (!is_stream || fleet.last_work.is_some_and(is_quiet))
 }
 
@@ -75,10 +73,11 @@ pub fn buy(now: Time, fleet: &Fleet, floors: &[Floor]) -> Option<Buy> {
     if due.is_empty() {
         return None;
     }
+    let streams = floor::steady(fleet);
     let needs = fleet
         .needs
         .iter()
-        .filter(|need| !is_served(now, fleet, need))
+        .filter(|need| !is_served(now, fleet, &streams, need))
         .map(|need| (need.spec, &need.recogniser, &need.locality, Some(need)));
     let floors = floors
         .iter()
