@@ -42,9 +42,12 @@ fn is_served(now: Time, fleet: &Fleet, streams: &[Floor], need: &Need) -> bool {
     let is_sound = |unit: &&Unit| !unit.leaves && unit.speeds.contains_key(&need.spec);
     let sound = fleet.units.iter().filter(is_sound);
     let slots: u64 = sound.map(|unit| u64::from(unit.slots_for(need.spec))).sum();
+    // Nobody else can get the photos that a leaving machine still holds.
+    let leaving = fleet.units.iter().filter(|unit| unit.leaves);
+    let free = need.photos().saturating_sub(leaving.map(|unit| unit.held).sum());
     let is_quiet = |at: Time| now.0.saturating_sub(at.0) > ARRIVING;
     let is_stream = streams.iter().any(|floor| floor.recogniser == need.recogniser);
-    slots >= need.photos().max(1) && (!is_stream || fleet.last_work.is_some_and(is_quiet))
+    slots >= free.max(1) && (!is_stream || fleet.last_work.is_some_and(is_quiet))
 }
 
 /// One probe, if machines are wanted and a part is due in which the policy would like to buy. It shares as little as it

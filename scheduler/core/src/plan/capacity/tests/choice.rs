@@ -286,6 +286,22 @@ fn photos_that_have_slots_get_a_probe_only_while_a_stream_of_them_lasts() {
     }
 }
 
+#[test]
+fn photos_that_a_leaving_machine_holds_get_no_probe() {
+    let mut fleet = fleet(&[(Some(later(900)), 30)]);
+    fail(&mut fleet, Fault::NoJoin, NOW);
+    for (held, is_probed) in [(20, true), (30, false)] {
+        let leaving = Unit {
+            leaves: true,
+            held,
+            ..working(2, spot("b"), None)
+        };
+        fleet.units = vec![working(1, spot("b"), None), leaving];
+        let is_probe = |buy: &Buy| matches!(buy.reason.ahead, Some(AheadReason::Probe(_)));
+        assert_eq!(plan(&fleet).buy.iter().any(is_probe), is_probed);
+    }
+}
+
 /// Notes that a machine of the pool `spot("a")` has failed `at` this time.
 fn fail(fleet: &mut Fleet, fault: Fault, at: Time) {
     let doubt = Doubt {
