@@ -79,7 +79,7 @@ impl World {
         let photos: u64 = self.clients.iter().map(|client| client.photos).sum();
         let announced = self.intake.as_ref().map_or(0, |intake| intake.photos());
         let photos = photos + announced + self.files.len() as u64;
-        let slots = self.faults.load.agents * u64::from(self.faults.load.slots);
+        let (agents, slots) = self.usable_agents();
         // A limit caps the number of photos that are assigned at once. In the worst case, a few workers hold all these
         // photos: up to `credit` for each slot. The other slots then have no work.
         let credit = self.servers[0].config.placement.credit_per_slot;
@@ -96,7 +96,7 @@ impl World {
         let turns = turns.max(photos / settings.photos_waiting_max + 1);
         // From its second attempt on, a photo that hangs has its worker to itself.
         let hanging = time_hanging(photos, self.faults.ppm(FaultKind::Poison));
-        let alone = hanging * (settings.max_attempts - 1) / self.faults.load.agents.max(1);
+        let alone = hanging * (settings.max_attempts - 1) / agents.max(1);
         let work = photos * WORK / slots + alone;
         let abandoned = if settings.open_for <= MINUTE {
             settings.open_for
@@ -108,6 +108,30 @@ impl World {
             .as_ref()
             .map_or(0, |intake| intake.silence(settings.key_for));
         settings.lease + settings.grace + work + silence + turns * (waits + abandoned + MINUTE)
+    }
+
+    /// The agents and slots that can take photos. Bad photos may have raised the memory of all, so that fewer fit.
+    fn usable_agents(&self) -> (u64, u64) {
+        let (agents, slots) = (self.faults.load.agents, u64::from(self.faults.load.slots));
+        let learnt = |state: &rebound_core::state::State| {
+            let environments = self
+                .faults
+                .load
+                .tenants
+                .iter()
+                .filter_map(|tenant| state.environments.find(tenant.name));
+            environments.map(|env| state.learnt_memory(env, "noop").mib).max()
+        };
+        let mib = self.newest_state().and_then(learnt).unwrap_or(0).max(1);
+        match self
+            .agents
+            .first()
+            .map_or(slots, |agent| u64::from(agent.memory_mib / mib))
+        {
+            // Only an agent that has overstated its memory is left.
+            0 => (1, 1),
+            fitting => (agents, agents * fitting.min(slots)),
+        }
     }
 
     /// Extra time to wait for an abandoned job to close by itself, in µs. A client may give up without knowing that it
