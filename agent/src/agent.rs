@@ -188,6 +188,8 @@ enum Completion {
     Awaits(TaskKey, v1::Awaited, u32),
     /// True while the task waits for its recogniser.
     Loading(TaskKey, bool),
+    /// New lines of a running attempt.
+    Printed(TaskKey, String),
     Fetched(TaskKey, Result<Fetched, Failure>),
     Finished(TaskKey, Result<Bytes, Failure>, AttemptNotes),
 }
@@ -360,6 +362,18 @@ impl Agent {
             Completion::Delayed(task) => Input::Delayed { task },
             Completion::Awaits(task, awaited, percent) => Input::Awaits(task, awaited, percent),
             Completion::Loading(task, waits) => Input::Loading { task, waits },
+            Completion::Printed(TaskKey { job, task, fence, .. }, text) => {
+                if self.machine.is_welcome() {
+                    let body = Some(Body::Printed(v1::Printed {
+                        job,
+                        task,
+                        given: fence,
+                        text,
+                    }));
+                    self.send(v1::AgentMessage { body });
+                }
+                Input::Tick
+            }
             Completion::Fetched(task, outcome) => {
                 // Drop the photo if its fetch was cancelled meanwhile.
                 let wanted = self.fetches.remove(&task).is_some();

@@ -176,11 +176,12 @@ pub struct Options {
     #[arg(long)]
     pub pool: Option<String>,
 
-    /// Maximum size of a fetched photo; default: 128
+    /// Maximum size of a fetched photo; default: 128, or up to 1024 if its recogniser's manifest allows more
     #[arg(long, value_name = "MIB")]
     pub max_photo_mib: Option<u64>,
 
-    /// Allow photos from http(s) or S3 URLs below this one, which must end with / (s3://bucket/ allows a whole bucket);
+    /// Allow photos from http(s) or S3 URLs below this one, which must end with / (s3://bucket/ allows a whole bucket,
+    /// and s3://*/ all buckets);
     /// repeatable; default: none
     #[arg(long, env = "REBOUND_ALLOW_URL", value_delimiter = ',', value_name = "URL,…")]
     #[serde(default)]

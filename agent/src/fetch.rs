@@ -15,12 +15,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rebound_agent_protocol::manifest::MAX_PHOTO_BYTES;
 use rebound_alarms::Alarms;
 use rebound_aws::s3::Buckets;
 use rebound_proto::UploadUri;
 use rebound_proto::v1::Cause;
 
-use crate::config::Config;
+use crate::config::{Config, DEFAULT_PHOTO_MIB};
 use crate::data_dir;
 use crate::machine::Failure;
 use crate::remote::Remote;
@@ -33,9 +34,15 @@ use web::{Download, Downloader, Space, SpaceRequest, WebError};
 /// hangs. The wait for disk space does not count.
 pub const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Ends the message about a file that is too large.
+const SIZE_SETTINGS: &str =
+    "see `max_photo_bytes` under [limits] in the manifest, and the agent's --max-photo-mib";
+
 /// A photo that can be opened. A downloaded file is deleted when this is dropped.
 #[derive(Debug)]
 pub enum Photo {
+    /// The task has only a row.
+    None,
     /// A file that the agent or its operator has chosen, used in place.
     Here(PathBuf),
     /// A local file that a job names, used in place.
@@ -45,9 +52,10 @@ pub enum Photo {
 }
 
 impl Photo {
-    /// Path of the photo's file.
+    /// Path of the photo's file; empty if there is none.
     pub fn path(&self) -> &Path {
         match self {
+            Photo::None => Path::new(""),
             Photo::Here(path) => path,
             Photo::Local(local) => local.path(),
             Photo::Loaded(loaded) => loaded.path(),
@@ -58,7 +66,7 @@ impl Photo {
     pub async fn check_unchanged(&self) -> Result<(), Failure> {
         match self {
             Photo::Local(local) => local.check_unchanged().await,
-            Photo::Here(_) | Photo::Loaded(_) => Ok(()),
+            Photo::None | Photo::Here(_) | Photo::Loaded(_) => Ok(()),
         }
     }
 }
@@ -70,6 +78,8 @@ pub struct Fetcher {
     space: Space,
     sources: Option<Arc<Sources>>,
     uploads: Arc<upload::Uploads>,
+    /// The same for recognisers whose manifest allows larger files, unless an operator has set the limit.
+    large: Option<Arc<Fetcher>>,
 }
 
 impl Fetcher {
@@ -84,26 +94,35 @@ impl Fetcher {
         let emptied = data_dir::empty(&folder).and_then(|()| std::path::absolute(&folder));
         let folder = emptied.map_err(|error| WebError::Folder { path: folder, error })?;
         let space = Space::new(folder.clone(), config.max_photo_bytes, config.max_loaded_bytes);
-        let mut sources = None;
-        if !config.allow_url.is_empty() {
-            let downloader = Downloader::open(space.clone(), config.allow_url.clone(), buckets)?;
-            sources = Some(Arc::new(Sources::new(
-                downloader,
-                config.retry_source_for,
-                alarms,
-            )));
-        }
-        let files = Files {
-            folders: Folders::of(config),
-            max_photo_bytes: config.max_photo_bytes,
-            links: folder,
+        let with_space = |space: Space, large| {
+            let downloader = || Downloader::open(space.clone(), config.allow_url.clone(), buckets.clone());
+            let downloader = (!config.allow_url.is_empty()).then(downloader).transpose()?;
+            let sources =
+                downloader.map(|web| Arc::new(Sources::new(web, config.retry_source_for, alarms.clone())));
+            let files = Files {
+                folders: Folders::of(config),
+                max_photo_bytes: space.max_photo_bytes,
+                links: folder.clone(),
+            };
+            Ok(Fetcher {
+                uploads: Arc::default(),
+                files: Arc::new(files),
+                space,
+                sources,
+                large,
+            })
         };
-        Ok(Fetcher {
-            uploads: Arc::default(),
-            files: Arc::new(files),
-            space,
-            sources,
-        })
+        let largest = MAX_PHOTO_BYTES.min(config.max_loaded_bytes);
+        let is_usual = config.max_photo_bytes == DEFAULT_PHOTO_MIB << 20 && largest > config.max_photo_bytes;
+        let large = is_usual.then(|| with_space(space.with_max(largest), None).map(Arc::new));
+        with_space(space, large.transpose()?)
+    }
+
+    /// The fetcher for a recogniser that takes files of up to so many bytes, if this one would refuse some.
+    pub fn larger(&self, max_bytes: u64) -> Option<&Fetcher> {
+        self.large
+            .as_deref()
+            .filter(|_| max_bytes > self.space.max_photo_bytes)
     }
 
     /// Requests disk space for a photo that must be downloaded, and returns its place in the queue for that space.
@@ -123,6 +142,9 @@ impl Fetcher {
         remote: &Remote,
         delayed: impl Future<Output = ()>,
     ) -> Result<Photo, Failure> {
+        if uri.is_empty() {
+            return Ok(Photo::None);
+        }
         if uri.starts_with(UploadUri::PREFIX) {
             let asked = asked.unwrap_or_else(|| self.space.request());
             return self

@@ -51,7 +51,7 @@ pub const PROGRAM_GRACE: Duration = Duration::from_secs(2);
 pub const TREE_GRACE: Duration = Duration::from_secs(1);
 
 /// Upper bound of a photo's time limit.
-pub const MAX_PHOTO_TIMEOUT: Duration = Duration::from_secs(3600);
+pub const MAX_PHOTO_TIMEOUT: Duration = Duration::from_micros(rebound_proto::limits::TASK_TIMEOUT_MAX);
 
 /// Lowest memory limit of a child process, in MiB. A lower setting is raised to it.
 pub const MIN_CHILD_MEMORY_MIB: u64 = 512;
@@ -123,6 +123,9 @@ pub struct Runner {
     busy: Arc<()>,
 }
 
+/// Gets new lines of a running attempt. It must not wait.
+pub type Listener = Arc<dyn Fn(String) + Send + Sync>;
+
 /// One photo to process, and how.
 pub struct Execution {
     /// The recogniser.
@@ -135,6 +138,10 @@ pub struct Execution {
     pub alone: bool,
     /// The photo. Its file is kept until the recogniser has answered.
     pub photo: Photo,
+    /// The task's row; empty if it has none.
+    pub row: String,
+    /// Gets what the recogniser prints during a long attempt.
+    pub listener: Option<Listener>,
     /// What to do with the photo.
     pub action: Action,
     /// Largest result that the cluster takes, in bytes.
@@ -243,6 +250,7 @@ impl Runner {
             digest: Bytes::copy_from_slice(&version.manifest.digest()),
             resources: Some(version.resources()),
             concurrency: version.manifest.concurrency(),
+            inputs: version.manifest.inputs().map(|endings| v1::Inputs { endings }),
         });
         std::iter::once(noop).chain(others).collect()
     }
@@ -299,6 +307,8 @@ impl Runner {
             alone: false,
             label: photo.path().display().to_string(),
             photo,
+            row: String::new(),
+            listener: None,
             action,
             max_result_bytes: MAX_RESULT_BYTES,
             task: None,

@@ -7,8 +7,8 @@ pub const SPEC_BYTES_MAX: u64 = 32 * 1024 * 1024;
 pub const SPEC_NODES_MAX: usize = 1_000_000;
 /// How many levels deep the values of a job specification may be nested.
 pub const SPEC_DEPTH_MAX: usize = 16;
-/// Maximum number of photos gathered for one `submit`, over all its jobs.
-pub const SUBMIT_PHOTOS_MAX: usize = 1_000_000;
+/// Maximum number of tasks gathered for one `submit`, over all its jobs.
+pub const SUBMIT_TASKS_MAX: u64 = rebound_core::limits::BULK_TASKS_MAX;
 /// How many levels of subfolders a directory of photos may have.
 pub const PHOTO_FOLDERS_DEEP_MAX: usize = 16;
 /// Jobs that `job list` shows by default.

@@ -137,6 +137,7 @@ fn worker(id: u64, name: &str, state: &str, recogniser: &str) -> Worker {
             digest: vec![0xab; 32].into(),
             concurrency: 0,
             resources: None,
+            inputs: None,
         }],
         ..Worker::default()
     }

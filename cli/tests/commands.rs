@@ -111,7 +111,7 @@ fn stdin_is_a_list_or_a_specification() {
     );
     let sizes: Vec<usize> = fake.world().jobs.values().map(|job| job.photos.len()).collect();
     assert_eq!(sizes, [2, 1, 1]);
-    let ran = run(&[], "version: 1\nphotos: [7]");
+    let ran = run(&[], "version: 1\nphotos: [7]\nrecogniser: noop");
     assert_eq!(ran.code, 2);
     assert_eq!(
         ran.stderr,
@@ -345,6 +345,7 @@ fn workers_are_listed_shown_and_drained() {
             digest: vec![0xab; 32].into(),
             concurrency: 0,
             resources: None,
+            inputs: None,
         }],
         ..Default::default()
     };

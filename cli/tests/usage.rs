@@ -9,11 +9,7 @@ use crate::support::{Fake, RunOutput, photos, rebound, run_at, spec};
 fn bad_specifications_end_with_2_and_their_place() {
     let fake = Fake::start();
     let dir = tempfile::tempdir().expect("a directory");
-    let many = format!(
-        "version: 1\nrecogniser: noop\nphotos:\n{}",
-        "- file:///a.jpg\n".repeat(100_001)
-    );
-    let table: [(&[u8], &str, Option<&str>); 5] = [
+    let table: [(&[u8], &str, Option<&str>); 4] = [
         (
             b"version: 1\nphotos: [file:///a.jpg]\ncolour: red\n",
             ":3:1: colour: no such field",
@@ -28,11 +24,6 @@ fn bad_specifications_end_with_2_and_their_place() {
             b"version: 1\nname: \xff\n",
             ":2:7: byte 0xff is not valid UTF-8",
             None,
-        ),
-        (
-            many.as_bytes(),
-            ":4:3: photos: 100001 photos; a job has at most 100000",
-            Some("photos"),
         ),
         (
             b"version: 1\nphotos: [file:///a.jpg]\n",
@@ -54,6 +45,10 @@ fn bad_specifications_end_with_2_and_their_place() {
         assert_eq!(answer["error"]["field"].as_str(), field, "{answer}");
     }
     assert_eq!(fake.world().calls.len(), 0, "nothing was sent");
+    let many = format!(
+        "version: 1\nrecogniser: noop\nphotos:\n{}",
+        "- file:///a.jpg\n".repeat(100_001)
+    );
     let file = spec(dir.path(), many.as_bytes());
     let ran = fake.run(&["-o", "json", "submit", &file, "--batch", "12", "--dry-run"]);
     assert_eq!((ran.code, &ran.json()["jobs"]), (0, &8334.into()), "{ran:?}");

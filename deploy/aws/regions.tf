@@ -39,7 +39,7 @@ locals {
 
   # Where workers read and write, as TOML.
   worker_places = {
-    photos  = jsonencode(["s3://${local.photos.bucket}/${local.photos.prefix}"])
+    photos  = jsonencode([for place in concat(["${local.photos.bucket}/${local.photos.prefix}"], var.read_from) : "s3://${place}"])
     results = var.results == null ? "" : jsonencode("s3://${var.results}")
   }
 }

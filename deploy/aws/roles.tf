@@ -17,7 +17,9 @@ locals {
     boot           = local.has_servers ? ["controller"] : []
     copies         = var.report_copies == null ? [] : local.server_roles
     daily          = length(local.daily_mail) == 0 ? [] : local.server_roles
+    destinations   = length(var.write_to) == 0 ? [] : local.server_roles
     files          = local.has_servers || var.file_store != null ? local.server_roles : []
+    inputs         = length(var.read_from) == 0 ? [] : ["worker"]
     inventory      = local.server_roles
     lend           = var.server_slots == 0 ? [] : ["controller"]
     no-commitments = local.roles
@@ -69,6 +71,7 @@ resource "aws_iam_role_policy" "own" {
     file_store     = local.file_store
     home_bucket    = local.bucket
     partition      = local.partition
+    read_from      = jsonencode([for place in var.read_from : "arn:${local.partition}:s3:::${place}*"])
     region         = local.home
     report_copies  = var.report_copies
     restore_bucket = try(split("/", var.restore.from)[2], "")
@@ -76,6 +79,8 @@ resource "aws_iam_role_policy" "own" {
     restore_region = try(var.restore.region, "")
     server_group   = one(aws_security_group.server[*].id)
     worker_role    = aws_iam_role.own["worker"].name
+    write_checks   = jsonencode([for place in var.write_to : "arn:${local.partition}:s3:::${place}*_rebound-check"])
+    write_to       = jsonencode([for place in var.write_to : "arn:${local.partition}:s3:::${place}*"])
   })
 }
 
@@ -114,11 +119,11 @@ resource "aws_iam_role_policy" "objects" {
   })
 }
 
-# Servers need those keys for the file store and for copies of reports.
+# Servers need those keys for the file store, for copies of reports and for the results of jobs.
 resource "aws_iam_role_policy" "server_objects" {
   for_each = {
     for pair in setproduct(local.server_roles, tolist(var.bucket_keys)) : join(" ", pair) => pair
-    if var.file_store != null || var.report_copies != null
+    if var.file_store != null || var.report_copies != null || length(var.write_to) > 0
   }
   name   = aws_iam_role_policy.objects[each.value[1]].name
   role   = aws_iam_role.own[each.value[0]].name

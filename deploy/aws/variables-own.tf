@@ -51,6 +51,28 @@ variable "results" {
   }
 }
 
+variable "read_from" {
+  description = "Further buckets and folders of yours from which workers may read the files of tasks, for example [\"data/2026/\"]."
+  type        = list(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for place in var.read_from : can(regex("^[a-z0-9.-]{3,63}/([^*?$\"\\\\`]*/)?$", place))])
+    error_message = "Write each as a bucket and how keys begin, with a / at the end and without s3://, for example data/ or data/2026/."
+  }
+}
+
+variable "write_to" {
+  description = "Buckets and folders of yours to which servers may write the results of jobs (`rebound submit --to`), for example [\"data/results/\"]."
+  type        = list(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for place in var.write_to : can(regex("^[a-z0-9.-]{3,63}/([^*?$\"\\\\`]*/)?$", place))])
+    error_message = "Write each as a bucket and how keys begin, with a / at the end and without s3://, for example data/results/."
+  }
+}
+
 variable "report_copies" {
   description = "A bucket and folder of yours to which servers copy reports and facts (`[reports] copy_to`)."
   type        = string

@@ -6,7 +6,10 @@ use std::time::Duration;
 pub const NOTICE_MARGIN_US: u64 = 15_000_000;
 
 /// Longest duration that an agent reports, in µs.
-pub const MAX_PACE_US: u64 = 3_600_000_000;
+pub const MAX_PACE_US: u64 = crate::limits::TASK_TIMEOUT_MAX;
+
+/// A worker keeps the results of a bulk job for at most this many µs, to send many together.
+pub const BULK_HOLD_US: u64 = 1_000_000;
 
 /// Most jobs with delayed photos that a heartbeat names. The leader ignores further ones.
 pub const DELAYED_JOBS_MAX: usize = 64;

@@ -4,6 +4,7 @@
 
 pub mod agent;
 pub mod compression;
+pub mod input;
 pub mod limits;
 pub mod log_tail;
 mod upload;

@@ -2,10 +2,16 @@
 
 /// Maximum number of photos in one append.
 pub const APPEND_PHOTOS_MAX: usize = 2_000;
-/// Maximum number of bytes of URIs in one append.
+/// Maximum number of bytes of URIs and rows in one append.
 pub const APPEND_BYTES_MAX: usize = 256 * 1024;
 /// Longest URI, in bytes. A URL that an AWS role has presigned has 1 to 2 KiB.
 pub const URI_BYTES_MAX: usize = 4_096;
+/// Longest row of a task as JSON, in bytes.
+pub const ROW_BYTES_MAX: usize = 64 * 1024;
+/// Maximum number of columns of a row.
+pub const COLUMNS_MAX: usize = 1_000;
+/// Longest time limit of one task, in µs: two days.
+pub const TASK_TIMEOUT_MAX: u64 = 48 * 3_600_000_000;
 /// Largest uploaded photo, in bytes.
 pub const UPLOAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
@@ -35,27 +41,38 @@ pub const FRAME_BYTES: usize = 1024 * 1024;
 /// Longest frame (a group of messages that are sent together) between servers, and of a backup, in bytes.
 pub const FRAME_BYTES_MAX: usize = PEER_MESSAGE_BYTES_MAX + FRAME_BYTES + 64 * 1024;
 
-/// Maximum number of bytes that a photo takes in a message besides its URI.
+/// Maximum number of bytes that a photo takes in a message besides its URI and its row.
 const PHOTO_OVERHEAD: usize = 8;
+/// The same for a row, beyond that.
+const ROW_OVERHEAD: usize = 4;
+
+/// Counts what one append has so far.
+#[derive(Debug, Default)]
+pub struct AppendSize {
+    photos: usize,
+    bytes: usize,
+}
+
+impl AppendSize {
+    /// Adds a task's [input](crate::input) if the append has room for it. The first always fits.
+    pub fn try_add(&mut self, input: &str) -> bool {
+        let row = if input.contains('\t') { ROW_OVERHEAD } else { 0 };
+        let bytes = self.bytes + input.len() + PHOTO_OVERHEAD + row;
+        let fits = self.photos == 0 || (self.photos < APPEND_PHOTOS_MAX && bytes <= APPEND_BYTES_MAX);
+        if fits {
+            (self.photos, self.bytes) = (self.photos + 1, bytes);
+        }
+        fits
+    }
+}
 
 /// Splits a job's photos into parts that fit into one append request each.
 pub fn append_chunks(photos: &[String]) -> Vec<&[String]> {
     let mut chunks = Vec::new();
     let mut rest = photos;
     while !rest.is_empty() {
-        let mut bytes = 0;
-        let fits = |uri: &&String| {
-            bytes += uri.len() + PHOTO_OVERHEAD;
-            bytes <= APPEND_BYTES_MAX
-        };
-        // A single photo always fits: a URI is far shorter than the limit of an append.
-        let count = rest
-            .iter()
-            .take(APPEND_PHOTOS_MAX)
-            .take_while(fits)
-            .count()
-            .max(1);
-        let (chunk, later) = rest.split_at(count);
+        let mut size = AppendSize::default();
+        let (chunk, later) = rest.split_at(rest.iter().take_while(|uri| size.try_add(uri)).count());
         chunks.push(chunk);
         rest = later;
     }

@@ -35,6 +35,16 @@ pub struct RecogniserRef {
     /// How many photos one of its processes takes at a time; 0 means 1.
     #[prost(uint32, tag = "4")]
     pub concurrency: u32,
+    /// Absent: its manifest does not say.
+    #[prost(message, optional, tag = "5")]
+    pub inputs: ::core::option::Option<Inputs>,
+}
+/// The files that a recogniser takes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Inputs {
+    /// Endings of names in lower case, such as `wav`; `*` stands for all. Empty: it takes rows without files.
+    #[prost(string, repeated, tag = "1")]
+    pub endings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a worker offers to pushed versions of recognisers, or what such a version needs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -48,6 +58,9 @@ pub struct Platform {
     /// The free space of a worker's disk when its agent started; 0: unknown. Not used for a version.
     #[prost(uint32, tag = "3")]
     pub disk_mib: u32,
+    /// The worker knows rows, other files than photos, and tasks of over an hour. Or the version needs one of these.
+    #[prost(bool, tag = "4")]
+    pub bulk: bool,
 }
 /// Why a call was refused. Sent in the details of the gRPC status.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1319,6 +1332,9 @@ pub struct JobSpec {
     /// A JSON object of at most 2 048 bytes, which a recogniser's program gets with each photo. Needs cluster version 16.
     #[prost(string, tag = "14")]
     pub parameters: ::prost::alloc::string::String,
+    /// Needs cluster version 19. A visit's job cannot have it.
+    #[prost(message, optional, tag = "15")]
+    pub bulk: ::core::option::Option<Bulk>,
     /// When the whole job should be done. If the job is created open for more photos, `deadline_in_us` counts separately
     /// for each photo, from its arrival. The deadline is not a timeout for API calls.
     /// A job with the label `visit` and no deadline gets its environment's `visit_deadline_us`.
@@ -1338,11 +1354,111 @@ pub mod job_spec {
         DeadlineAtUs(u64),
     }
 }
+/// What only a bulk job has. A worker may keep such a job's results for a second, and send many together.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Bulk {
+    /// How many tasks the job will have; 0: not known. A job that states this may have up to 20 million, and stays open
+    /// while they keep coming. If they stop coming, it is cancelled. Always 0 in an answer.
+    #[prost(uint64, tag = "1")]
+    pub total: u64,
+    /// The columns of the tasks' rows; empty: they have no rows.
+    #[prost(message, repeated, tag = "2")]
+    pub columns: ::prost::alloc::vec::Vec<Column>,
+    /// No row is longer than this; 0: 65 536, which is the most. Workers get fewer tasks ahead if rows are long.
+    #[prost(uint32, tag = "3")]
+    pub row_bytes: u32,
+    /// Where the cluster writes the results as Parquet: `s3://BUCKET/PREFIX/`, or a folder of the servers as
+    /// `file:///PATH/`. Empty: nowhere.
+    #[prost(string, tag = "4")]
+    pub destination: ::prost::alloc::string::String,
+    /// The job is cancelled when its cost reaches this; 0: never.
+    #[prost(uint64, tag = "5")]
+    pub max_micro_usd: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Column {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "column::Kind", tag = "2")]
+    pub kind: i32,
+}
+/// Nested message and enum types in `Column`.
+pub mod column {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Text = 0,
+        Boolean = 1,
+        Integer = 2,
+        Unsigned = 3,
+        Float = 4,
+        /// Any value.
+        Json = 5,
+        /// In a row, text such as `2026-11-22`.
+        Date = 6,
+        /// In a row, text such as `2026-11-22T08:00:00`.
+        LocalTime = 7,
+        /// In a row, text such as `2026-11-22T08:00:00Z`.
+        Timestamp = 8,
+        /// In a row, text in Base64.
+        Bytes = 9,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Text => "KIND_TEXT",
+                Self::Boolean => "KIND_BOOLEAN",
+                Self::Integer => "KIND_INTEGER",
+                Self::Unsigned => "KIND_UNSIGNED",
+                Self::Float => "KIND_FLOAT",
+                Self::Json => "KIND_JSON",
+                Self::Date => "KIND_DATE",
+                Self::LocalTime => "KIND_LOCAL_TIME",
+                Self::Timestamp => "KIND_TIMESTAMP",
+                Self::Bytes => "KIND_BYTES",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_TEXT" => Some(Self::Text),
+                "KIND_BOOLEAN" => Some(Self::Boolean),
+                "KIND_INTEGER" => Some(Self::Integer),
+                "KIND_UNSIGNED" => Some(Self::Unsigned),
+                "KIND_FLOAT" => Some(Self::Float),
+                "KIND_JSON" => Some(Self::Json),
+                "KIND_DATE" => Some(Self::Date),
+                "KIND_LOCAL_TIME" => Some(Self::LocalTime),
+                "KIND_TIMESTAMP" => Some(Self::Timestamp),
+                "KIND_BYTES" => Some(Self::Bytes),
+                _ => None,
+            }
+        }
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Photo {
     /// `file:///path`. Agents started with `--allow-url` also accept `<https://…`,> `<http://…`> and `s3://bucket/key`.
+    /// A task with a row needs none.
     #[prost(string, tag = "1")]
     pub uri: ::prost::alloc::string::String,
+    /// A JSON object in one line, with values for the job's `Bulk.columns`. A missing value is null.
+    #[prost(string, tag = "2")]
+    pub row: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OpenRequest {
@@ -1429,6 +1545,91 @@ pub struct CancelRequest {
     #[prost(uint64, tag = "2")]
     pub job: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(uint64, tag = "2")]
+    pub job: u64,
+    /// What runs the remaining tasks, as in `JobSpec`; empty: the same version as before.
+    #[prost(string, tag = "3")]
+    pub recogniser: ::prost::alloc::string::String,
+    /// A new `Bulk.max_micro_usd`, for the job's whole cost.
+    #[prost(uint64, optional, tag = "6")]
+    pub max_micro_usd: ::core::option::Option<u64>,
+    /// Absent: the job gets as much time as it had left, or as it had at first if none was left.
+    #[prost(oneof = "resume_request::Deadline", tags = "4, 5")]
+    pub deadline: ::core::option::Option<resume_request::Deadline>,
+}
+/// Nested message and enum types in `ResumeRequest`.
+pub mod resume_request {
+    /// Absent: the job gets as much time as it had left, or as it had at first if none was left.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Deadline {
+        #[prost(uint64, tag = "4")]
+        DeadlineInUs(u64),
+        #[prost(uint64, tag = "5")]
+        DeadlineAtUs(u64),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QuoteRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// Refused if the caller may not use its destination.
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<JobSpec>,
+    /// 0: the reply has no plans.
+    #[prost(uint64, tag = "3")]
+    pub tasks: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuoteReply {
+    /// What the recogniser's manifest says that it takes; absent: it does not say, or is not known.
+    #[prost(message, optional, tag = "1")]
+    pub inputs: ::core::option::Option<Inputs>,
+    /// False: the cluster's version is below 19, so a job cannot have `JobSpec.bulk`.
+    #[prost(bool, tag = "2")]
+    pub takes_bulk: bool,
+    /// The most tasks of a job that states its total.
+    #[prost(uint64, tag = "3")]
+    pub tasks_max: u64,
+    /// The most bytes of URIs and rows in all jobs that have not ended.
+    #[prost(uint64, tag = "4")]
+    pub bytes_max: u64,
+    /// Jobs of the caller's environment that run for this destination, or still write to it.
+    #[prost(uint64, repeated, tag = "5")]
+    pub writers: ::prost::alloc::vec::Vec<u64>,
+    /// With the job's own hurry, with the least, and with the most. They are absent if `why_not` says so.
+    #[prost(message, optional, tag = "6")]
+    pub as_asked: ::core::option::Option<quote_reply::Plan>,
+    #[prost(message, optional, tag = "7")]
+    pub cheap: ::core::option::Option<quote_reply::Plan>,
+    #[prost(message, optional, tag = "8")]
+    pub soon: ::core::option::Option<quote_reply::Plan>,
+    #[prost(enumeration = "SpeedBasis", tag = "9")]
+    pub basis: i32,
+    /// Why there are no plans.
+    #[prost(string, tag = "10")]
+    pub why_not: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `QuoteReply`.
+pub mod quote_reply {
+    /// What the buying policy would do for the job, if the cluster had no other work.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Plan {
+        /// All that the machines cost, with their starts.
+        #[prost(uint64, tag = "1")]
+        pub cost_micro_usd: u64,
+        #[prost(uint64, tag = "2")]
+        pub done_us: u64,
+        /// The most bought machines at a time.
+        #[prost(uint32, tag = "3")]
+        pub machines: u32,
+        #[prost(bool, tag = "4")]
+        pub too_late: bool,
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetRequest {
     #[prost(uint64, tag = "1")]
@@ -1504,6 +1705,26 @@ pub struct Job {
     /// Cost of the machine time that the job's attempts used on machines bought by the cluster, in millionths of USD.
     #[prost(uint64, tag = "34")]
     pub cost_micro_usd: u64,
+    /// True: the job is cancelled because its cost has reached `Bulk.max_micro_usd`.
+    #[prost(bool, tag = "35")]
+    pub stopped_at_limit: bool,
+    /// Absent: the job has no destination.
+    #[prost(message, optional, tag = "36")]
+    pub delivery: ::core::option::Option<JobDelivery>,
+}
+/// How far a job's results are at its destination.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobDelivery {
+    #[prost(uint64, tag = "1")]
+    pub rows: u64,
+    #[prost(uint32, tag = "2")]
+    pub parts: u32,
+    /// True: the job has ended, and the destination has all its results.
+    #[prost(bool, tag = "3")]
+    pub complete: bool,
+    /// Why the last write has failed; empty if it has not. The cluster keeps trying.
+    #[prost(string, tag = "4")]
+    pub error: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobReply {
@@ -1600,6 +1821,9 @@ pub struct TaskResult {
     /// The version of the recogniser that made this outcome: the first eight hex digits of its digest. Empty: not known.
     #[prost(string, tag = "12")]
     pub version: ::prost::alloc::string::String,
+    /// As in `Photo`.
+    #[prost(string, tag = "13")]
+    pub row: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskRequest {
@@ -1650,6 +1874,24 @@ pub struct TaskReply {
     /// What has happened to the photo, the oldest first.
     #[prost(message, repeated, tag = "32")]
     pub timeline: ::prost::alloc::vec::Vec<TaskStep>,
+    /// As in `Photo`.
+    #[prost(string, tag = "33")]
+    pub row: ::prost::alloc::string::String,
+    /// With `with_logs`: what the latest attempt has printed while it ran. Absent for attempts of less than a second.
+    #[prost(message, optional, tag = "34")]
+    pub running_log: ::core::option::Option<RunningLog>,
+}
+/// The last 64 KiB that an attempt has printed, as far as the present leader has heard them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunningLog {
+    /// Differs for each attempt, and for each leader.
+    #[prost(uint64, tag = "1")]
+    pub attempt: u64,
+    /// How many bytes came before `text`.
+    #[prost(uint64, tag = "2")]
+    pub start: u64,
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskStep {
@@ -2293,6 +2535,11 @@ pub struct SetEnvironmentRequest {
     /// The deadline of visits' jobs that set none; 0: they get none. Needs cluster version 15.
     #[prost(uint64, optional, tag = "22")]
     pub visit_deadline_us: ::core::option::Option<u64>,
+    /// Folders or buckets below which the environment's jobs may have their destination. Needs cluster version 19.
+    #[prost(string, repeated, tag = "23")]
+    pub add_results: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "24")]
+    pub remove_results: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EnvironmentsReply {
@@ -2346,6 +2593,42 @@ pub struct Environment {
     pub visit_priority: ::core::option::Option<u32>,
     #[prost(uint64, optional, tag = "22")]
     pub visit_deadline_us: ::core::option::Option<u64>,
+    /// Below these, the environment's jobs may have their destination.
+    #[prost(string, repeated, tag = "23")]
+    pub results: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// From where the cluster knows how long a task takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SpeedBasis {
+    /// It does not know.
+    Guess = 0,
+    /// From the sample, on the machine that pushed the version.
+    Sample = 1,
+    /// From earlier tasks on the cluster's workers.
+    Measured = 2,
+}
+impl SpeedBasis {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Guess => "SPEED_BASIS_GUESS",
+            Self::Sample => "SPEED_BASIS_SAMPLE",
+            Self::Measured => "SPEED_BASIS_MEASURED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SPEED_BASIS_GUESS" => Some(Self::Guess),
+            "SPEED_BASIS_SAMPLE" => Some(Self::Sample),
+            "SPEED_BASIS_MEASURED" => Some(Self::Measured),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2353,7 +2636,7 @@ pub enum JobState {
     Unspecified = 0,
     /// Accepts photos.
     Open = 1,
-    /// The job accepts no more photos, and some of its photos are unfinished.
+    /// The job accepts no more photos. Some are unfinished, or some results are not at the job's destination yet.
     Closed = 2,
     Done = 3,
     Cancelled = 4,
@@ -2578,6 +2861,44 @@ pub mod jobs_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Jobs", "Cancel"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lets a cancelled job go on with the tasks that have not ended. Safe to repeat. Needs cluster version 19.
+        pub async fn resume(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeRequest>,
+        ) -> std::result::Result<tonic::Response<super::JobReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/rebound.v1.Jobs/Resume");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Jobs", "Resume"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Says what a job may have, and what it would cost. Changes nothing.
+        pub async fn quote(
+            &mut self,
+            request: impl tonic::IntoRequest<super::QuoteRequest>,
+        ) -> std::result::Result<tonic::Response<super::QuoteReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/rebound.v1.Jobs/Quote");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Jobs", "Quote"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn get(
             &mut self,
             request: impl tonic::IntoRequest<super::GetRequest>,
@@ -2701,6 +3022,16 @@ pub mod jobs_server {
             &self,
             request: tonic::Request<super::CancelRequest>,
         ) -> std::result::Result<tonic::Response<super::JobReply>, tonic::Status>;
+        /// Lets a cancelled job go on with the tasks that have not ended. Safe to repeat. Needs cluster version 19.
+        async fn resume(
+            &self,
+            request: tonic::Request<super::ResumeRequest>,
+        ) -> std::result::Result<tonic::Response<super::JobReply>, tonic::Status>;
+        /// Says what a job may have, and what it would cost. Changes nothing.
+        async fn quote(
+            &self,
+            request: tonic::Request<super::QuoteRequest>,
+        ) -> std::result::Result<tonic::Response<super::QuoteReply>, tonic::Status>;
         async fn get(
             &self,
             request: tonic::Request<super::GetRequest>,
@@ -2957,6 +3288,92 @@ pub mod jobs_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Jobs/Resume" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeSvc<T: Jobs>(pub Arc<T>);
+                    impl<T: Jobs> tonic::server::UnaryService<super::ResumeRequest>
+                    for ResumeSvc<T> {
+                        type Response = super::JobReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Jobs>::resume(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Jobs/Quote" => {
+                    #[allow(non_camel_case_types)]
+                    struct QuoteSvc<T: Jobs>(pub Arc<T>);
+                    impl<T: Jobs> tonic::server::UnaryService<super::QuoteRequest>
+                    for QuoteSvc<T> {
+                        type Response = super::QuoteReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::QuoteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Jobs>::quote(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = QuoteSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5075,7 +5492,7 @@ pub mod operator_server {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AgentMessage {
-    #[prost(oneof = "agent_message::Body", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "agent_message::Body", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub body: ::core::option::Option<agent_message::Body>,
 }
 /// Nested message and enum types in `AgentMessage`.
@@ -5098,7 +5515,22 @@ pub mod agent_message {
         /// Sent on each stream, and again when a phase has ended. Older servers ignore it.
         #[prost(message, tag = "7")]
         Start(super::StartTimes),
+        /// Older servers ignore it.
+        #[prost(message, tag = "8")]
+        Printed(super::Printed),
     }
+}
+/// New lines that a recogniser has printed during an attempt that has lasted for over a second.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Printed {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    #[prost(uint64, tag = "2")]
+    pub task: u64,
+    #[prost(uint64, tag = "3")]
+    pub given: u64,
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
 }
 /// New lines of the agent's log. Each stream begins with all lines that the agent still has. Older servers ignore them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5410,7 +5842,7 @@ pub struct Run {
 /// The URIs of a run's photos and the trace id. Sent only if the agent does not have them yet; see `Run.photos`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Photos {
-    /// The URIs of the run's tasks, in order, concatenated.
+    /// The URIs of the run's tasks, in order, concatenated. A task's row follows its URI, after a tab.
     #[prost(string, tag = "1")]
     pub uris: ::prost::alloc::string::String,
     /// Length of each URI in bytes.
@@ -5442,6 +5874,9 @@ pub struct Spec {
     /// True: each task reads the version's sample, whatever its URI is.
     #[prost(bool, tag = "8")]
     pub trial: bool,
+    /// True: the worker may keep results for up to a second while it has other tasks to start.
+    #[prost(bool, tag = "9")]
+    pub bulk: bool,
 }
 /// Verdicts on reported results. The agent may delete a result from its spool only after its verdict.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -19519,6 +19954,9 @@ pub struct PushRequest {
     /// is ignored.
     #[prost(uint64, tag = "12")]
     pub photo_us: u64,
+    /// What the manifest says, if it does. Needs cluster version 19.
+    #[prost(message, optional, tag = "13")]
+    pub inputs: ::core::option::Option<Inputs>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoomRequest {

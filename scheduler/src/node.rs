@@ -136,6 +136,8 @@ pub struct Node {
     experience: watch::Sender<Experience>,
     /// The specs that had work when `experience` was last updated.
     wanted_of: Vec<SpecId>,
+    /// The recognisers that had quotes then.
+    quoted: Vec<(String, Resources)>,
     learnt_at: Instant,
     /// How many visits were open at `learnt_at`.
     open_visits: usize,
@@ -216,6 +218,7 @@ impl Node {
             backups: Vec::new(),
             experience,
             wanted_of: Vec::new(),
+            quoted: Vec::new(),
             learnt_at: Instant::now(),
             open_visits: 0,
             stopping: false,
@@ -490,11 +493,13 @@ impl Node {
         let state = self.replica.state();
         let same = state.jobs.unended_specs().eq(self.wanted_of.iter().copied());
         let open_visits = state.visits.open_count();
+        let same = same && self.replica.quoted() == self.quoted;
         if same && open_visits == self.open_visits && now.duration_since(self.learnt_at) < EXPERIENCE_EVERY {
             return;
         }
         (self.learnt_at, self.open_visits) = (now, open_visits);
         self.wanted_of = state.jobs.unended_specs().collect();
+        self.quoted = self.replica.quoted().to_vec();
         let mut wants: Vec<(String, Resources)> = Vec::new();
         // A recogniser's first entry is its usual photo, and a huge photo must not become that.
         let mut specs = Vec::from_iter(self.wanted_of.iter().filter_map(|spec| state.specs.get(*spec)));
@@ -508,7 +513,12 @@ impl Node {
         let visits = state.active_visits(state.now()).into_keys();
         let expected = visits.map(|(env, name)| (name, state.usual_resources(env, name)));
         let waiting = specs.iter().map(|spec| (state.market_name(spec), spec.resources));
-        for (name, resources) in expected.chain(waiting) {
+        let quoted = self
+            .replica
+            .quoted()
+            .iter()
+            .map(|(name, resources)| (&**name, *resources));
+        for (name, resources) in expected.chain(waiting).chain(quoted) {
             let want = (name.to_owned(), resources);
             if !wants.contains(&want) {
                 wants.push(want);

@@ -252,6 +252,7 @@ fn limits_hold_through_three_servers() {
         let mut jobs = cluster.jobs(cluster.leader().await).await;
         let photo = |length: usize| v1::Photo {
             uri: format!("{:x<length$}", "file:///"),
+            row: String::new(),
         };
         let open = |photos| v1::OpenRequest {
             photos,
@@ -287,6 +288,7 @@ fn limits_hold_through_three_servers() {
         let photos = results
             .map(|bytes| v1::Photo {
                 uri: format!("file:///bytes/{bytes}"),
+                row: String::new(),
             })
             .to_vec();
         let mut request = v1::OpenRequest {
@@ -324,7 +326,13 @@ fn only_callers_who_ask_get_compressed_results_and_all_get_the_same_pages() {
         let mut jobs = cluster.jobs(cluster.leader().await).await;
         let uri = format!("{COMPRESSED}{RESULT_BYTES_MAX}");
         let request = v1::OpenRequest {
-            photos: vec![v1::Photo { uri: uri.clone() }; 40],
+            photos: vec![
+                v1::Photo {
+                    uri: uri.clone(),
+                    row: String::new(),
+                };
+                40
+            ],
             ..crate::support::open_request(0)
         };
         let job = jobs.open(request).await.unwrap().into_inner().job;

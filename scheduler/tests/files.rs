@@ -110,6 +110,7 @@ fn a_server_without_an_application_runs_a_job_with_a_large_answer() {
         let agent = Agent::start(cluster.addresses());
         let photos = vec![v1::Photo {
             uri: LARGE.to_owned(),
+            row: String::new(),
         }];
         let opened = cluster
             .jobs(leader)

@@ -17,6 +17,7 @@ use rebound_core::state::{Counts, Quota};
 use rebound_core::types::{EntryId, Fence, Index, JobId, Time, WorkerId};
 
 mod access;
+mod bulk;
 mod clock;
 mod machines;
 #[cfg(test)]
@@ -103,6 +104,8 @@ pub struct Model {
     /// passed.
     late_to: BTreeMap<JobId, u64>,
     drop_late: BTreeSet<JobId>,
+    /// How many tasks a job has said that it will have.
+    totals: BTreeMap<JobId, u64>,
     /// When an open job closes automatically.
     close_at: BTreeMap<JobId, Time>,
     /// The outcomes that the servers must have recorded, and no others: job, task, fence, and the log index of the
@@ -148,17 +151,28 @@ impl Model {
             Command::Append { job, offset, photos } if self.takes_photos(*job) => {
                 let bytes = bytes_of(photos);
                 let room = self.has_room(&entry.by.environment, photos.len(), bytes);
-                if *offset == self.tasks[job] && room {
+                let total = self.totals.get(job).copied();
+                if *offset == self.tasks[job]
+                    && room
+                    && total.is_none_or(|total| offset + photos.len() <= total)
+                {
+                    self.close_at
+                        .extend(total.map(|_| (*job, Time(self.clock.now.0 + self.settings.open_for))));
                     self.grow(*job, photos.len(), bytes);
                     self.on_photos(*job, *offset, photos.len());
                 }
             }
-            Command::Close { job, total, .. } if self.tasks.get(job) == Some(total) => {
+            Command::Close { job, total, .. }
+                if self.tasks.get(job) == Some(total) && !self.lacks_tasks(*job) =>
+            {
                 self.closed.insert(*job);
             }
             Command::CloseExpired { job }
                 if self.close_at.get(job).is_some_and(|at| *at <= self.clock.now) =>
             {
+                if self.lacks_tasks(*job) {
+                    self.cancel(*job);
+                }
                 self.closed.insert(*job);
             }
             Command::Cancel { job } => self.cancel(*job),
@@ -222,7 +236,7 @@ impl Model {
         if !open.key.is_empty() && self.keys.get(&key).is_some_and(known) {
             return;
         }
-        let (environment, photos) = (&entry.by.environment, open.photos.len());
+        let (environment, photos) = (&entry.by.environment, open.photos.len().max(bulk::total(open)));
         let live = |job: &&JobId| !self.is_over(**job);
         let jobs = || self.of(environment).filter(live).count() as u64;
         let max = self.quota(environment).jobs;
@@ -245,10 +259,12 @@ impl Model {
             _ => open.deadline,
         };
         let lasts = match deadline {
-            Deadline::In(us) if !open.close => DeadlineRule::For(us, hold),
+            Deadline::In(us) if !open.close && bulk::total(open) == 0 => DeadlineRule::For(us, hold),
             other => DeadlineRule::To(other.after_hold(self.clock.now, hold)),
         };
         self.lasts.insert(job, lasts);
+        self.totals
+            .extend(Some((job, bulk::total(open))).filter(|(_, total)| *total > 0));
         if open.spec.drop_late {
             self.drop_late.insert(job);
         }

@@ -13,6 +13,7 @@ FILLED = {
     "partition": "aws",
     "prefix": "visits/",
     "queue": "shelf-photos",
+    "read_from": '["arn:aws:s3:::data/2026/*"]',
     "region": "eu-west-1",
     "report_copies": "shelf-results/reports/",
     "restore_bucket": "old-backups",
@@ -23,6 +24,8 @@ FILLED = {
     "server_group": "sg-server",
     "template_id": "lt-own",
     "worker_role": "rebound-worker",
+    "write_checks": '["arn:aws:s3:::data/results/*_rebound-check"]',
+    "write_to": '["arn:aws:s3:::data/results/*"]',
 }
 
 # What AWS says about a request, for conditions.
@@ -261,6 +264,13 @@ ROWS: list[tuple[str, str, str, dict[str, str], bool]] = [
     ("copies", "s3:GetObject", "arn:aws:s3:::shelf-results/reports/1.json", {}, True),
     ("copies", "s3:DeleteObject", "arn:aws:s3:::shelf-results/reports/1.json", {}, False),
     ("copies", "s3:PutObject", "arn:aws:s3:::shelf-results/other/1.json", {}, False),
+    ("inputs", "s3:GetObject", "arn:aws:s3:::data/2026/a.wav", {}, True),
+    ("inputs", "s3:GetObjectVersion", "arn:aws:s3:::data/2026/a.wav", {}, True),
+    ("inputs", "s3:GetObject", "arn:aws:s3:::data/2025/a.wav", {}, False),
+    ("destinations", "s3:PutObject", "arn:aws:s3:::data/results/part-1-00000.parquet", {}, True),
+    ("destinations", "s3:PutObject", "arn:aws:s3:::data/2026/a.wav", {}, False),
+    ("destinations", "s3:DeleteObject", "arn:aws:s3:::data/results/may/_rebound-check", {}, True),
+    ("destinations", "s3:DeleteObject", "arn:aws:s3:::data/results/part-1-00000.parquet", {}, False),
     # A server deletes old backups, but can destroy nothing for good: buckets keep versions, and the key stays.
     ("backups", "s3:ListBucket", BACKUPS, IN_ACCOUNT, True),
     ("backups", "s3:GetObject", f"{BACKUPS}/key", IN_ACCOUNT, True),

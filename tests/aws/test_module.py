@@ -34,6 +34,7 @@ EVERY_OPTION = {
     "metrics": True,
     "monitoring_networks": ["10.124.200.0/24"],
     "photo_days": 90,
+    "read_from": ["data/2026/"],
     "regions": {AWAY: {}},
     "report_copies": "shelf-results/reports/",
     "restore": {"name": "may-14", "from": "s3://old-backups/", "region": AWAY, "at": "2026-05-14T09:00:00Z"},
@@ -42,6 +43,7 @@ EVERY_OPTION = {
     "server_schedule": [{"cron": "0 6 * * 1", "time_zone": "Europe/Berlin", "lasts": "4d 14h", "type": "m5.large"}],
     "settings": {"reports": {"webhooks": [AWKWARD]}, "logging": {"json": True}},
     "sleep": {"wake": "0 7 * * 1-5", "sleep": "0 20 * * 1-5", "time_zone": "Europe/Berlin"},
+    "write_to": ["data/results/"],
 }
 
 
@@ -212,6 +214,7 @@ def test_mistakes_get_their_messages(module):
         "cluster": "Shelves",
         "domain": {"name": "https://shelves.example.com", "zone": "example.com"},
         "queue": {"name": "photos", "region": HOME},
+        "read_from": ["s3://data/"],
         "release": "nowhere.tar.gz",
         "report_copies": "s3://shelf-results",
         "restore": {"name": "a", "from": "old-backups", "region": AWAY},

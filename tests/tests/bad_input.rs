@@ -65,15 +65,6 @@ fn bad_specifications_are_refused_with_place_and_field() {
         2,
         "visit.yaml:2:10: byte 0xe9 is not valid UTF-8",
     );
-    let many = (0..100_001)
-        .map(|at| format!("- file:///p/{at}.jpg\n"))
-        .collect::<String>();
-    let many = SPEC.replace("[file:///p/1.jpg]", &format!("\n{many}"));
-    refused(
-        &submit(many.as_bytes()),
-        2,
-        "photos: 100001 photos; a job has at most 100000",
-    );
     let huge = [SPEC.as_bytes(), &vec![b'#'; 50 << 20]].concat();
     refused(&submit(&huge), 2, "is longer than");
     let json = cluster.dir().join("visit.json");

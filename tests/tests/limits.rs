@@ -36,7 +36,7 @@ fn jobs(cluster: &Cluster) -> usize {
 
 /// The cluster has no worker until the end of the test, so that accepted jobs wait.
 #[test]
-fn a_job_has_so_many_photos_and_no_more() {
+fn one_submission_is_one_job_unless_it_asks_for_batches() {
     let cluster = Cluster::start();
     for photos in [PHOTOS_PER_APPEND, PHOTOS_PER_APPEND + 1, TASKS_PER_JOB] {
         let job = cluster
@@ -54,11 +54,13 @@ fn a_job_has_so_many_photos_and_no_more() {
     }
     assert_eq!(jobs(&cluster), 3);
     let over = list(&cluster, TASKS_PER_JOB + 1);
-    let done = cluster.rebound(&["submit", &over, "--recogniser", "noop"]);
-    assert_eq!(done.code, Some(2), "{done:?}");
-    let says = "100001 photos; a job has at most 100000: make several jobs of them with --batch N";
-    assert!(done.stderr.contains(says), "{}", done.stderr);
-    assert_eq!(jobs(&cluster), 3, "nothing was taken");
+    let whole = cluster.json(3, &["submit", &over, "--recogniser", "noop"]);
+    assert_eq!(
+        (&whole[0]["photos"], jobs(&cluster)),
+        (&(TASKS_PER_JOB + 1).into(), 4),
+        "{whole}"
+    );
+    cluster.json(0, &["job", "cancel", &whole[0]["job"].to_string()]);
     let batched = cluster.json(3, &["submit", &over, "--recogniser", "noop", "--batch", "100000"]);
     assert_eq!(
         (&batched[0]["photos"], &batched[1]["photos"]),
@@ -126,7 +128,7 @@ fn uris_keys_and_results_have_their_length_and_no_more() {
     let answer = results[0]["output"].as_str().map(str::len);
     assert_eq!(
         (&results[0]["outcome"], answer),
-        (&"succeeded".into(), Some(RESULT_BYTES)),
+        (&"succeeded".into(), Some(RESULT_BYTES - r#""""#.len())),
         "{:.200}",
         results[0]
     );

@@ -83,7 +83,7 @@ fn photos_come_from_the_places_the_agent_was_told_of() {
     for (at, result) in cluster.results(job).iter().enumerate() {
         assert_eq!(
             result["output"],
-            format!("\"shelf {}?sign=secret\"", at + 1),
+            format!("shelf {}?sign=secret", at + 1),
             "{result}"
         );
     }

@@ -24,8 +24,8 @@ PHONE: dict[str, Any] = {
 }
 DESKTOP: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
 # The longest files, which run first. So no process of xdist is left alone with one at the end.
-LONG = ["phones", "insight", "uploads", "shared_phones", "rep", "door", "map", "office", "monitoring", "phone_storms"]
-LONG += ["company", "recognisers", "trials", "versions", "slow_lines", "images"]
+LONG = ["bulk", "phones", "insight", "uploads", "shared_phones", "rep", "door", "map", "office", "monitoring"]
+LONG += ["phone_storms", "company", "recognisers", "trials", "versions", "slow_lines", "images"]
 
 # A wait ends as soon as its condition holds. So a long limit costs nothing, and lets a slow machine pass.
 expect.set_options(timeout=60_000)

@@ -17,9 +17,9 @@ use thiserror::Error;
 
 use crate::gallery::{GalleryFile, PictureKind};
 
-/// Largest body of a frame, in bytes: room for a result of [`MAX_RESULT_BYTES`] or a path of 4 KiB, and the other
-/// fields.
-pub const MAX_FRAME_BYTES: usize = 128 * 1024;
+/// Largest body of a frame, in bytes: room for a result of [`MAX_RESULT_BYTES`] or an escaped row of 64 KiB, and the
+/// other fields.
+pub const MAX_FRAME_BYTES: usize = 192 * 1024;
 
 /// Size of the length field before each body, in bytes.
 pub const HEADER_BYTES: usize = 4;
@@ -47,7 +47,7 @@ pub const SUCCESS_LOG_BYTES: usize = 1024;
 pub struct Request {
     /// Number of the request, chosen by the agent and repeated in the reply.
     pub id: u64,
-    /// Path of the photo on this machine.
+    /// Path of the photo on this machine; empty if the task has only a row.
     pub path: PathBuf,
     /// Largest photo accepted, in bytes.
     pub max_photo_bytes: u64,
@@ -75,6 +75,9 @@ pub struct Request {
     /// The job's parameters: a JSON object, or empty.
     #[serde(default)]
     pub parameters: String,
+    /// The task's row: a JSON object, or empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub row: String,
 }
 
 /// What a [`Request`] asks for.
@@ -131,6 +134,13 @@ pub enum FromChild {
     },
     /// The answer to one request.
     Reply(Reply),
+    /// New lines that the program has printed for a request that takes over a second.
+    Printed {
+        /// The request's id.
+        id: u64,
+        /// At most [`FAILURE_LOG_BYTES`] of them.
+        text: String,
+    },
 }
 
 /// The answer to one [`Request`].
@@ -170,6 +180,9 @@ impl Reply {
 pub struct AnswerFile {
     /// The file's sha256 in hex. The cluster knows such results by this first member.
     pub answer_file: String,
+    /// For a JSON value with files in it: that value. The stored file then has all these files, one after the other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub beside: Option<serde_json::Value>,
     /// Its length.
     pub bytes: u64,
     /// As the recogniser stated it.

@@ -57,8 +57,11 @@ pub const MAX_PHOTO_BYTES: u64 = 1024 * 1024 * 1024;
 /// Maximum number of pixels of a photo that a manifest may allow.
 pub const MAX_PIXELS: u64 = 256_000_000;
 
-/// Highest time limit per photo that a manifest may set, in milliseconds: one hour.
-pub const MAX_PHOTO_TIMEOUT_MS: u64 = 3_600_000;
+/// Highest time limit per photo that a manifest may set, in milliseconds: two days.
+pub const MAX_PHOTO_TIMEOUT_MS: u64 = 48 * HOUR_MS;
+
+/// Agents that know no bulk jobs accept no longer time limit than this.
+const HOUR_MS: u64 = 3_600_000;
 
 /// An error in a recogniser's folder.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -357,10 +360,52 @@ impl Manifest {
         &self.dir
     }
 
-    /// The path of the photo on which the recogniser is tried: the `sample` of a server, or else its
+    /// What its program takes; `None` if it has no program.
+    pub fn takes(&self) -> Option<Takes<'_>> {
+        match &self.settings {
+            Settings::Command(settings) => Some(settings.takes()),
+            Settings::Server(settings) => Some(settings.takes()),
+            _ => None,
+        }
+    }
+
+    /// The endings of the files that it takes, in lower case; `None` if the manifest does not say.
+    pub fn inputs(&self) -> Option<Vec<String>> {
+        let plain = |ending: &String| {
+            ending
+                .trim_start_matches("*.")
+                .trim_start_matches('.')
+                .to_ascii_lowercase()
+        };
+        Some(self.takes()?.inputs?.iter().map(plain).collect())
+    }
+
+    /// False if it takes only rows.
+    pub fn takes_files(&self) -> bool {
+        self.takes()
+            .and_then(|takes| takes.inputs)
+            .is_none_or(|endings| !endings.is_empty())
+    }
+
+    /// The row with which it is tried, as JSON; empty if it has none.
+    pub fn sample_row(&self) -> String {
+        let row = self.takes().and_then(|takes| takes.sample_row);
+        row.and_then(|row| serde_json::to_string(row).ok())
+            .unwrap_or_default()
+    }
+
+    /// True if only an agent that knows bulk jobs can read this manifest.
+    pub fn needs_bulk(&self) -> bool {
+        let is_new = |takes: Takes<'_>| takes.inputs.is_some() || takes.sample_row.is_some();
+        self.limits.photo_timeout_ms > HOUR_MS
+            || self.takes().is_some_and(is_new)
+            || matches!(&self.settings, Settings::Command(command) if command.text || command.sample.is_some())
+    }
+
+    /// The path of the photo on which the recogniser is tried: the `sample` of a program, or else its
     /// [`SELF_TEST_PHOTO`] if it has one.
     pub fn self_test_photo(&self) -> Option<PathBuf> {
-        let named = self.server().and_then(|server| server.sample.as_ref());
+        let named = self.takes().and_then(|takes| takes.sample);
         let usual = || Some(self.dir.join(SELF_TEST_PHOTO)).filter(|path| path.exists());
         named.map(|name| self.dir.join(name)).or_else(usual)
     }

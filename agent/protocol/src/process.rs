@@ -52,9 +52,12 @@ impl Process {
     /// The answer to a request; `None` if the process has ended.
     pub fn request(&mut self, request: &Request) -> Option<Reply> {
         frame::write(self.child.stdin.as_mut()?, request).ok()?;
-        match frame::read(&mut self.replies) {
-            Ok(Some(FromChild::Reply(reply))) => Some(reply),
-            _ => None,
+        loop {
+            match frame::read(&mut self.replies) {
+                Ok(Some(FromChild::Reply(reply))) => return Some(reply),
+                Ok(Some(FromChild::Printed { .. })) => {}
+                _ => return None,
+            }
         }
     }
 

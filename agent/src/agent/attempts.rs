@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use rebound_proto::v1;
+use rebound_proto::{input, v1};
 use tokio::sync::oneshot;
 
 use super::attempt_end::AttemptReporter;
@@ -22,7 +22,11 @@ pub(super) struct Fetched {
 
 impl Agent {
     pub(super) fn fetch(&mut self, task: TaskKey, uri: &Uri) {
-        let (done, fetcher, uri) = (self.done.clone(), self.fetcher.clone(), uri.to_string());
+        let (done, fetcher, uri) = (
+            self.done.clone(),
+            self.fetcher.clone(),
+            input::split(uri).0.to_owned(),
+        );
         let (galleries, versions) = (self.galleries.clone(), self.versions.clone());
         let (spec, phases) = (
             self.machine.spec_of(task).unwrap_or_default(),
@@ -49,6 +53,8 @@ impl Agent {
                     let sample = version.manifest.self_test_photo().ok_or_else(missing)?;
                     (Photo::Here(sample), SelectedGallery::default())
                 } else {
+                    let larger = fetcher.larger(version.manifest.limits.max_photo_bytes);
+                    let (room, fetcher) = (room.filter(|_| larger.is_none()), larger.unwrap_or(&fetcher));
                     let room = room.unwrap_or_else(|| fetcher.request_space(&uri));
                     let photo = async {
                         let photo = fetcher
@@ -90,7 +96,17 @@ impl Agent {
             return self.inputs.push_back(Input::Finished { task, outcome, notes });
         };
         let (report, stopped) = self.register_attempt(task);
+        let done = self.done.clone();
         let execution = Execution {
+            row: if spec.trial {
+                version.manifest.sample_row()
+            } else {
+                input::split(uri).1.to_owned()
+            },
+            // Lines that find the loop busy are left out. The attempt's log still has its last ones.
+            listener: Some(Arc::new(move |text| {
+                drop(done.try_send(Completion::Printed(task, text)))
+            })),
             version,
             slot: (spec.concurrency > 1).then_some(slot),
             spec,

@@ -121,7 +121,11 @@ pub(super) fn buckets(config: &Config) -> Arc<Buckets> {
     let home = if named.is_empty() { S3_HOME } else { &named };
     let region = config.pool.as_ref().map_or(home, |pool| pool.region.as_str());
     let access = Access {
-        endpoint: config.s3_endpoint.as_ref().map(Url::to_string),
+        endpoint: config
+            .s3_endpoint
+            .as_ref()
+            .map(Url::to_string)
+            .or_else(|| Access::named_s3()?.endpoint),
         keys: None,
     };
     Arc::new(Buckets::new(region, access))
@@ -225,6 +229,7 @@ pub(super) async fn platform(config: &Config) -> v1::Platform {
     v1::Platform {
         arch: arch.into(),
         sandbox: why.is_none(),
+        bulk: true,
         disk_mib: room.map_or(0, |bytes| u32::try_from(bytes >> 20).unwrap_or(u32::MAX)),
     }
 }

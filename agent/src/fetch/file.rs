@@ -158,7 +158,10 @@ impl Files {
             return input(format!("{name} is empty"));
         }
         if bytes > max {
-            return input(format!("{name} has {bytes} bytes; at most {max} are taken"));
+            return input(format!(
+                "{name} has {bytes} bytes; at most {max} are taken; {}",
+                super::SIZE_SETTINGS
+            ));
         }
         let file = File::open(path_to(&handle).map_err(gone)?).map_err(gone)?;
         if !may_be_photo(&real, &meta, &file).map_err(gone)? {

@@ -123,6 +123,14 @@ impl Space {
         }
     }
 
+    /// The same space for photos of up to so many bytes, which must fit into it.
+    pub(super) fn with_max(&self, max_photo_bytes: u64) -> Space {
+        Space {
+            max_photo_bytes,
+            ..self.clone()
+        }
+    }
+
     /// Asks for disk space for one photo. Space is granted in the order of the requests.
     pub fn request(&self) -> SpaceRequest {
         let max = units(self.max_photo_bytes);
@@ -281,7 +289,9 @@ impl Downloader {
         let begins = |place: &Url| {
             let path = place.path();
             let prefix = percent_decode_str(path.strip_prefix('/').unwrap_or(path)).decode_utf8_lossy();
-            place.scheme() == "s3" && place.host_str() == Some(bucket) && key.starts_with(&*prefix)
+            place.scheme() == "s3"
+                && [Some(bucket), Some("*")].contains(&place.host_str())
+                && key.starts_with(&*prefix)
         };
         if !self.allowed.iter().any(begins) {
             return Err(Failure::new(
@@ -327,9 +337,10 @@ impl Downloader {
     fn check_size(&self, uri: &str, bytes: u64) -> Result<(), Failure> {
         if bytes > self.space.max_photo_bytes {
             let why = format!(
-                "{} has {bytes} bytes or more; at most {} are taken",
+                "{} has {bytes} bytes or more; at most {} are taken; {}",
                 redacted(uri),
-                self.space.max_photo_bytes
+                self.space.max_photo_bytes,
+                super::SIZE_SETTINGS
             );
             Err(Failure::new(Cause::Input, why))
         } else {

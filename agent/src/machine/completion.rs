@@ -1,7 +1,8 @@
 //! Handles the end of fetches and attempts, and spools the results.
 
 use bytes::Bytes;
-use rebound_proto::agent::Step;
+use rebound_proto::agent::{BULK_HOLD_US, Step};
+use rebound_proto::answer_file;
 use rebound_proto::compression::compress;
 use rebound_proto::v1;
 
@@ -119,7 +120,9 @@ impl Machine {
             .min(FAILURE_LOG_BYTES);
         notes.log = notes.log.slice(notes.log.len().saturating_sub(room)..);
         notes.steps = self.timelines.end(key, now.mono_us);
-        let may_compress = self.compresses && cause == v1::Cause::Unspecified;
+        let has_succeeded = cause == v1::Cause::Unspecified;
+        // The cluster must see in a result that it stands for a file.
+        let may_compress = self.compresses && has_succeeded && answer_file(&output).is_none();
         let frame = may_compress.then(|| compress(&output)).flatten();
         let attempt = Attempt {
             task: key,
@@ -131,6 +134,9 @@ impl Machine {
             notes,
         };
         let spooled = Spooled { cluster, attempt };
+        let is_bulk = has_succeeded && self.spec_of(key).is_some_and(|spec| spec.bulk);
+        self.outbox
+            .hold_until(now.mono_us + if is_bulk { BULK_HOLD_US } else { 0 });
         self.work.set(key, TaskState::Over);
         out.push(Action::Spool(spooled.clone()));
         self.outbox.push(spooled);

@@ -49,6 +49,8 @@ pub(super) struct Outbox {
     /// Start of the resend timer, in µs on the monotonic clock. The timer restarts when a result is acknowledged, and
     /// when a batch is sent while no other is in flight.
     progress_us: u64,
+    /// Until when the results that are not sent may wait for more, in µs on the monotonic clock.
+    held_until_us: u64,
 }
 
 /// Outcome of removing a result.
@@ -77,6 +79,7 @@ impl Outbox {
             next_batch: 0,
             answer: Ewma::default(),
             progress_us: 0,
+            held_until_us: 0,
         };
         for one in spooled {
             outbox.remove(one.attempt.task);
@@ -110,6 +113,24 @@ impl Outbox {
         let bytes = results.saturating_mul(result_bytes + RESULT_OVERHEAD_BYTES);
         self.entries.len().saturating_add(results) <= self.max_results
             && self.bytes.saturating_add(bytes) <= self.max_bytes
+    }
+
+    /// Notes until when the next result may wait. Results go in order, so the earliest such time counts for all.
+    pub fn hold_until(&mut self, us: u64) {
+        self.held_until_us = if self.unsent.is_empty() {
+            us
+        } else {
+            us.min(self.held_until_us)
+        };
+    }
+
+    /// When the results that wait for more must go; `u64::MAX` if none waits for that after `now_us`.
+    pub fn send_at(&self, now_us: u64) -> u64 {
+        if self.unsent.is_empty() || self.held_until_us <= now_us {
+            u64::MAX
+        } else {
+            self.held_until_us
+        }
     }
 
     /// Adds a result. Its task key must be new.
@@ -178,7 +199,7 @@ impl Outbox {
     /// Marks all results as unsent: the stream is new, or answers took too long.
     pub fn resend_all(&mut self) {
         self.batches.clear();
-        self.sent_bytes = 0;
+        (self.sent_bytes, self.held_until_us) = (0, 0);
         let mut all: Vec<(u64, TaskKey)> = Vec::with_capacity(self.entries.len());
         for (task, entry) in &mut self.entries {
             entry.batch = None;
@@ -201,20 +222,24 @@ impl Outbox {
     /// Whether a batch of results may be sent now. A batch that is not full waits until earlier ones are acknowledged,
     /// because each batch becomes a log entry, and a small entry costs a busy cluster as much as a large one. An idle
     /// cluster acknowledges at once, so there the wait is short.
-    fn may_send(&self) -> bool {
+    ///
+    /// Results that may wait do so while fewer of them have gathered than `ahead` tasks wait to start. Those tasks keep the
+    /// worker busy until the leader has answered with new ones.
+    fn may_send(&self, now_us: u64, ahead: usize) -> bool {
         let sent: usize = self.batches.values().map(|batch| batch.unanswered).sum();
         let fills =
             self.entries.len() - sent >= MAX_BATCH_RESULTS || self.bytes - self.sent_bytes >= MAX_BATCH_BYTES;
         if fills {
             self.batches.len() < MAX_BATCHES_IN_FLIGHT
         } else {
-            self.batches.len() < SMALL_BATCHES_IN_FLIGHT
+            let is_held = now_us < self.held_until_us && self.entries.len() - sent < ahead;
+            !is_held && self.batches.len() < SMALL_BATCHES_IN_FLIGHT
         }
     }
 
     /// The next message of results; `None` if none may be sent now, or if all results were sent.
-    pub fn next_batch(&mut self, now_us: u64) -> Option<Vec<v1::ResultRun>> {
-        if !self.may_send() {
+    pub fn next_batch(&mut self, now_us: u64, ahead: usize) -> Option<Vec<v1::ResultRun>> {
+        if !self.may_send(now_us, ahead) {
             return None;
         }
         let (mut tasks, mut bytes) = (Vec::new(), 0);

@@ -323,6 +323,7 @@ impl Machine {
         }
         if self.link == LinkState::Up {
             at = at.min(self.next_heartbeat_us).min(self.outbox.resend_at());
+            at = at.min(self.outbox.send_at(self.now_us));
         }
         if self.session.is_some() && !self.orphaned {
             at = at.min(self.orphan_at());
@@ -338,7 +339,9 @@ impl Machine {
         if self.link != LinkState::Up {
             return;
         }
-        while let Some(runs) = self.outbox.next_batch(now.mono_us) {
+        let can_go_on = self.leave.is_none() && !self.is_full();
+        let ahead = if can_go_on { self.work.ahead() } else { 0 };
+        while let Some(runs) = self.outbox.next_batch(now.mono_us, ahead) {
             let running = self.running() as u32;
             let spooled = self.outbox.len() as u32;
             out.push(send(Say::Results(v1::Results {

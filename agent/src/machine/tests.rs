@@ -23,6 +23,7 @@ pub(super) fn config(slots: u32) -> Config {
         digest,
         concurrency: 0,
         resources: None,
+        inputs: None,
     };
     let digest = Bytes::from_static(&[0xab, 0x12, 0x34, 0x56]);
     Config {
@@ -189,7 +190,7 @@ pub(super) fn word(action: &Action) -> String {
             }
             Some(Said::Leaving(leaving)) => format!("leaving{}", if leaving.empty { " empty" } else { "" }),
             Some(Said::Noticed(noticed)) => format!("noticed {} s", noticed.within_us / 1_000_000),
-            Some(Said::Log(_)) => "log".to_string(),
+            Some(Said::Log(_) | Said::Printed(_)) => "log".to_string(),
             Some(Said::Start(_)) => "start".to_string(),
             None => "nothing".to_string(),
         },

@@ -160,6 +160,11 @@ impl Work {
         self.count(&[TaskState::Waiting]) + self.count(&TaskState::WITH_PHOTO) > 0
     }
 
+    /// How many tasks have not started, without those that wait for their source.
+    pub fn ahead(&self) -> usize {
+        self.count(&[TaskState::Waiting, TaskState::Fetching, TaskState::Ready])
+    }
+
     /// How many results the work in progress may still produce.
     pub fn results_expected(&self) -> usize {
         self.count(&TaskState::WITH_PHOTO) + self.count(&[TaskState::Running])

@@ -107,7 +107,10 @@ fn run(args: &ChildArgs, output: &mut File) -> Result<(), LoadError> {
 fn serve(recogniser: &mut LoadedRecogniser, output: &mut File) -> Result<(), FrameError> {
     let mut input = BufReader::new(io::stdin().lock());
     while let Some(request) = frame::read::<Request>(&mut input)? {
-        frame::write(output, &FromChild::Reply(recogniser.answer(&request)))?;
+        // If the agent is gone, the reply fails too.
+        let tell = |text| drop(frame::write(output, &FromChild::Printed { id: request.id, text }));
+        let reply = recogniser.answer(&request, tell);
+        frame::write(output, &FromChild::Reply(reply))?;
     }
     Ok(())
 }
@@ -167,7 +170,7 @@ impl LoadedRecogniser {
         })
     }
 
-    fn answer(&mut self, request: &Request) -> Reply {
+    fn answer(&mut self, request: &Request, tell: impl FnMut(String)) -> Reply {
         let max_bytes = request.max_result_bytes.min(MAX_RESULT_BYTES);
         let mut reply = match self {
             Self::OnPixels(loaded) => Reply::new(request.id, loaded.read(request, max_bytes)),
@@ -177,7 +180,7 @@ impl LoadedRecogniser {
             }
             Self::Command(command) => {
                 outlive_parent();
-                let reply = command.answer(request, io::stdin().as_raw_fd());
+                let reply = command.answer(request, io::stdin().as_raw_fd(), tell);
                 tree::kill_children();
                 end_with_parent().map_or_else(
                     |why| Reply::new(request.id, Err(Failure::recogniser(why))),

@@ -23,9 +23,9 @@ use rebound_agent_protocol::version::remove_all;
 use serde_json::Value;
 
 use super::launch::{Program, Stdout, describe};
-use super::printed::{Printed, is_picture};
+use super::printed::{Printed, TELL_EVERY, is_picture};
 use super::setting::Setting;
-use super::{ChildArgs, photo, sandbox};
+use super::{ChildArgs, sandbox};
 
 /// A recogniser of kind `command`, ready for photos.
 pub(super) struct Command {
@@ -61,10 +61,26 @@ impl Command {
     }
 
     /// Runs the program on one photo. `agent` is the descriptor of a pipe from the agent, or −1 for none. If the agent
-    /// closes that pipe, it no longer waits for the result, so the program is killed.
-    pub fn answer(&mut self, request: &Request, agent: RawFd) -> Reply {
-        let mut printed = Printed::new(self.setting.secrets.clone());
-        let outcome = self.run(request, agent, &mut printed);
+    /// closes that pipe, it no longer waits for the result, so the program is killed. `tell` gets the new lines of a long
+    /// attempt.
+    pub fn answer(&mut self, request: &Request, agent: RawFd, mut tell: impl FnMut(String)) -> Reply {
+        let (mut printed, mut told) = (Printed::new(self.setting.secrets.clone()), None);
+        let mut tell_new = |printed: &Printed, told: &mut u64, is_last| {
+            let text = printed.new_lines(told, is_last);
+            if !text.is_empty() {
+                tell(text);
+            }
+        };
+        let outcome = self.run(request, agent, &mut printed, &mut |printed| {
+            let told = told.get_or_insert(0);
+            if printed.end() > *told {
+                withhold_quotes(printed, &request.path);
+                tell_new(printed, told, false);
+            }
+        });
+        if let Some(told) = &mut told {
+            tell_new(&printed, told, true);
+        }
         // The program reads its files anew for each photo, so another version may have made this result.
         if !self.is_unchanged() {
             let replaced = Failure::new(FailureCause::Released, "its files were replaced");
@@ -92,14 +108,21 @@ impl Command {
         is_unchanged
     }
 
-    fn run(&self, request: &Request, agent: RawFd, printed: &mut Printed) -> Result<Value, Failure> {
-        photo::check_file(&request.path, request.max_photo_bytes)?;
+    /// Calls `meanwhile` about once a second.
+    fn run(
+        &self,
+        request: &Request,
+        agent: RawFd,
+        printed: &mut Printed,
+        meanwhile: &mut dyn FnMut(&mut Printed),
+    ) -> Result<Value, Failure> {
+        let file = super::request::file(request, &self.manifest)?;
         let timeout = super::request::time_limit(request, &self.manifest);
         let name = self.manifest.program()[0].display();
         let unstarted = |error| Failure::recogniser(format!("{name} cannot be started: {error}"));
-        let (path, _copy) = self.show_photo(&request.path).map_err(unstarted)?;
-        let running = self.start(request, &path).map_err(unstarted)?;
-        let ended = collect_output(running, Instant::now() + timeout, agent, printed);
+        let (path, _copy) = self.show_photo(file).map_err(unstarted)?;
+        let running = self.start(request, path.as_deref()).map_err(unstarted)?;
+        let ended = collect_output(running, Instant::now() + timeout, agent, printed, meanwhile);
         let answer = match ended {
             Err(StopReason::Late) => Err((FailureCause::Timeout, late(&name, timeout))),
             Err(StopReason::Unwanted) => {
@@ -121,11 +144,14 @@ impl Command {
                 FailureCause::Recogniser,
                 format!("the answer of {name} has a secret in it"),
             )),
+            Ok((_, stdout)) if self.settings.text => Ok(String::from_utf8_lossy(&stdout).trim_end().into()),
             Ok((_, stdout)) => serde_json::from_slice(&stdout).map_err(|error| {
                 printed.push(&stdout);
                 (
                     FailureCause::Recogniser,
-                    format!("what {name} printed is not one JSON value: {error}"),
+                    format!(
+                        "what {name} printed is not one JSON value, and `command.text` is not set: {error}"
+                    ),
                 )
             }),
         };
@@ -136,28 +162,43 @@ impl Command {
     }
 
     /// The path by which the program finds the photo. In a sandbox that is a copy, which stays until the folder is dropped.
-    fn show_photo(&self, photo: &Path) -> io::Result<(PathBuf, Option<tempfile::TempDir>)> {
+    fn show_photo(&self, photo: Option<&Path>) -> io::Result<(Option<PathBuf>, Option<tempfile::TempDir>)> {
         if !self.setting.is_sandbox() {
-            return Ok((photo.to_owned(), None));
+            return Ok((photo.map(Path::to_owned), None));
         }
         // What the program has written there must not reach the next photo.
         for entry in self.setting.temporary.read_dir()? {
             let path = entry?.path();
             std::fs::remove_file(&path).or_else(|_| remove_all(&path))?;
         }
+        let Some(photo) = photo else {
+            return Ok((None, None));
+        };
         let folder = tempfile::tempdir_in(&self.setting.temporary)?;
         let [own, name] = [folder.path(), photo].map(|path| path.file_name().unwrap_or_default());
         std::fs::copy(photo, folder.path().join(name))?;
-        Ok((Path::new(sandbox::PHOTOS).join(own).join(name), Some(folder)))
+        Ok((
+            Some(Path::new(sandbox::PHOTOS).join(own).join(name)),
+            Some(folder),
+        ))
     }
 
-    fn start(&self, request: &Request, photo: &Path) -> io::Result<Program> {
+    fn start(&self, request: &Request, photo: Option<&Path>) -> io::Result<Program> {
         let words = self.manifest.program().iter().map(|word| word.as_os_str());
-        let words: Vec<&OsStr> = words.chain([photo.as_os_str()]).collect();
+        let words: Vec<&OsStr> = words.chain(photo.map(Path::as_os_str)).collect();
         let variables = [
             ("REBOUND_JOB", request.job.to_string()),
             ("REBOUND_TASK", request.task.to_string()),
             ("REBOUND_PARAMETERS", super::request::parameters(request)),
+            (
+                "REBOUND_ROW",
+                if request.row.is_empty() {
+                    "{}"
+                } else {
+                    &request.row
+                }
+                .to_owned(),
+            ),
         ];
         let stdout = if self.settings.silent {
             Stdout::Ignored
@@ -209,14 +250,23 @@ fn collect_output(
     until: Instant,
     agent: RawFd,
     printed: &mut Printed,
+    meanwhile: &mut dyn FnMut(&mut Printed),
 ) -> Result<(ExitStatus, Vec<u8>), StopReason> {
     let mut stdout = Pipe::new(program.stdout.take());
     let mut stderr = Pipe::new(program.stderr.take());
-    let mut ended = false;
+    let (mut ended, mut pause_ends) = (false, Instant::now() + TELL_EVERY);
     loop {
+        let now = Instant::now();
+        if now >= until {
+            return Err(StopReason::Late);
+        } else if now >= pause_ends {
+            meanwhile(printed);
+            // Looking through a large file for quotes may take long.
+            pause_ends = now + TELL_EVERY.max(10 * now.elapsed());
+        }
         // Check whether the program has ended before reading its output: if it has, all its output is there to be read.
         let output = [stdout.descriptor(), stderr.descriptor()];
-        let end = wait_readable(output, program.pidfd.as_raw_fd(), agent, until)?;
+        let end = wait_readable(output, program.pidfd.as_raw_fd(), agent, until.min(pause_ends))?;
         if end && !ended {
             ended = true;
             program.kill_group();
@@ -283,9 +333,6 @@ fn wait_readable(
     until: Instant,
 ) -> Result<bool, StopReason> {
     let left = until.saturating_duration_since(Instant::now());
-    if left.is_zero() {
-        return Err(StopReason::Late);
-    }
     // Watch the agent's pipe only for being closed, not for data: the agent's next request is read later. `poll`
     // reports a closed pipe even if the event mask is 0.
     let polled = [

@@ -92,7 +92,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
 
 fn too_large(len: u64, max_bytes: u64) -> Failure {
     Failure::input(format!(
-        "the photo has {len} bytes; at most {max_bytes} are allowed"
+        "the photo has {len} bytes; at most {max_bytes} are allowed; see `max_photo_bytes` under [limits] in the manifest"
     ))
 }
 

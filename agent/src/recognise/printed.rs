@@ -28,6 +28,9 @@ pub const IN_URLS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
+/// How often the agent gets the new lines of a long attempt.
+pub const TELL_EVERY: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Stands for a secret.
 const HIDDEN: &str = "[secret]";
 
@@ -113,6 +116,31 @@ impl Printed {
         end.chars().map(plain).collect()
     }
 
+    /// The whole lines from the position `from` on, which then moves behind them. With `is_last`, also the last line
+    /// without its end. Like [`Self::text`], it keeps only the end of much output.
+    pub fn new_lines(&self, from: &mut u64, is_last: bool) -> String {
+        let begin = (from.saturating_sub(self.start) as usize).min(self.kept.len());
+        let whole = self.kept[begin..]
+            .iter()
+            .rposition(|byte| matches!(byte, b'\n' | b'\r'));
+        let end = if is_last {
+            self.kept.len()
+        } else {
+            whole.map_or(begin, |at| begin + at + 1)
+        };
+        let lines = Printed {
+            secrets: self.secrets.clone(),
+            kept: self.kept[begin..end].to_vec(),
+            start: 0,
+        };
+        let is_cut = self.start + end as u64 - *from > FAILURE_LOG_BYTES as u64;
+        *from = self.start + end as u64;
+        match lines.text(0, FAILURE_LOG_BYTES) {
+            text if text.is_empty() => text,
+            text => format!("{}{text}\n", if is_cut { "…" } else { "" }),
+        }
+    }
+
     /// Like [`Self::explain`], with only the last line. That is where a traceback names its error.
     pub fn summarise(&self, what: &str, from: u64) -> String {
         match self.text(from, LAST_WORDS_BYTES).lines().next_back() {
@@ -173,6 +201,20 @@ mod tests {
         printed.push(b"line");
         assert_eq!(printed.text(0, 100), r#"a [secret] b "[secret]" c [secret]"#);
         assert_eq!(printed.text(0, 4), "ret]");
+    }
+
+    #[test]
+    fn a_running_attempt_tells_whole_lines_so_that_no_secret_goes_in_halves() {
+        let (mut printed, mut from) = (
+            Printed::new(Secrets::new([&"tangerine".to_owned()].into_iter())),
+            0,
+        );
+        printed.push(b"one\nkey tange");
+        assert_eq!(printed.new_lines(&mut from, false), "one\n");
+        assert_eq!(printed.new_lines(&mut from, false), "");
+        printed.push(b"rine\nlast");
+        assert_eq!(printed.new_lines(&mut from, false), "key [secret]\n");
+        assert_eq!(printed.new_lines(&mut from, true), "last\n");
     }
 
     #[test]

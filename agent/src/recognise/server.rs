@@ -6,8 +6,10 @@
 
 mod cog;
 mod exchange;
+mod files;
 mod process;
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, BufReader};
 use std::time::{Duration, Instant};
@@ -24,6 +26,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::ChildArgs;
+use super::printed::TELL_EVERY;
 use super::request::{ready, time_limit};
 use super::sandbox::Network;
 use super::setting::Setting;
@@ -194,27 +197,58 @@ impl Server<'_> {
         output: &mut File,
     ) -> Result<(), FrameError> {
         // The first photo's log also has what the program printed while it loaded.
-        let (mut answers, mut first) = (FuturesUnordered::new(), Some(0));
+        let mut first = Some(0);
+        let output = RefCell::new(output);
+        let send = |message: FromChild| frame::write(&mut **output.borrow_mut(), &message);
+        let mut answers = FuturesUnordered::new();
         loop {
             tokio::select! {
                 request = requests.recv() => {
                     let Some(request) = request else { return Ok(()) };
                     let from = first.take().unwrap_or_else(|| self.process.printed().end());
-                    answers.push(self.answer(request, from));
+                    let (id, send) = (request.id, &send);
+                    // If the agent is gone, the reply fails too.
+                    answers.push(self.answer(request, from, move |text| drop(send(FromChild::Printed { id, text }))));
                 }
-                Some(reply) = answers.next() => frame::write(output, &FromChild::Reply(reply))?,
+                Some(reply) = answers.next() => send(FromChild::Reply(reply))?,
             }
         }
     }
 
-    /// `from` is the position in the program's output at which the photo's log begins.
-    async fn answer(&self, request: Request, from: u64) -> Reply {
+    /// `from` is the position in the program's output at which the photo's log begins. `tell` gets the new lines of a long
+    /// attempt.
+    async fn answer(&self, request: Request, from: u64, tell: impl Fn(String)) -> Reply {
         let photo = match self.read_photo(&request) {
             Ok(photo) => photo,
             Err(failure) => return self.reply(&request, Err(failure), String::new()),
         };
-        let _guard = self.process.guard_against_quotes(&photo);
-        let outcome = self.invoke(&request, &photo).await;
+        let _guard = photo
+            .as_ref()
+            .map(|photo| self.process.guard_against_quotes(photo));
+        let tell_new = |told: &mut u64, is_last| {
+            let text = self.process.printed().new_lines(told, is_last);
+            if !text.is_empty() {
+                tell(text);
+            }
+        };
+        let mut told = None;
+        let follow = async {
+            let mut pause = TELL_EVERY;
+            loop {
+                sleep(pause).await;
+                let begun = Instant::now();
+                tell_new(told.get_or_insert(from), false);
+                // Looking through a large file for quotes may take long.
+                pause = TELL_EVERY.max(10 * begun.elapsed());
+            }
+        };
+        let outcome = tokio::select! {
+            outcome = self.invoke(&request, photo.as_ref()) => outcome,
+            never = follow => never,
+        };
+        if let Some(told) = &mut told {
+            tell_new(told, true);
+        }
         let printed = self.process.printed();
         let kept = if outcome.is_ok() {
             SUCCESS_LOG_BYTES
@@ -236,7 +270,8 @@ impl Server<'_> {
         }
     }
 
-    fn read_photo(&self, request: &Request) -> Result<bytes::Bytes, Failure> {
+    /// `None` for a task that has only a row.
+    fn read_photo(&self, request: &Request) -> Result<Option<bytes::Bytes>, Failure> {
         if self.process.has_ended() {
             return Err(Failure::new(
                 FailureCause::Released,
@@ -248,11 +283,11 @@ impl Server<'_> {
                 "a recogniser of kind server uses no pictures",
             ));
         }
-        super::photo::check_file(&request.path, request.max_photo_bytes)?;
-        let photo = std::fs::read(&request.path);
-        Ok(photo
-            .map_err(|error| Failure::fetch(format!("the photo cannot be read: {error}")))?
-            .into())
+        let photo = super::request::file(request, self.manifest)?
+            .map(std::fs::read)
+            .transpose();
+        let photo = photo.map_err(|error| Failure::fetch(format!("the photo cannot be read: {error}")))?;
+        Ok(photo.map(Into::into))
     }
 
     /// Waits until the program is silent. Servers such as uvicorn answer first, and print the error afterwards.
@@ -267,7 +302,7 @@ impl Server<'_> {
     }
 
     /// Has the server read the photo within its time limit.
-    async fn invoke(&self, request: &Request, photo: &bytes::Bytes) -> Result<Answer, Failure> {
+    async fn invoke(&self, request: &Request, photo: Option<&bytes::Bytes>) -> Result<Answer, Failure> {
         let (limit, mut is_busy) = (time_limit(request, self.manifest), false);
         let exchange = async {
             loop {

@@ -160,6 +160,7 @@ impl Runner {
             }
             Err(failure) => (Err(failure), None),
         };
+        let outcome = outcome.map_err(|failure| with_setting(failure, execution));
         Executed { outcome, file, notes }
     }
 
@@ -228,6 +229,10 @@ impl Runner {
     async fn ask(&self, child: &Child, execution: &Execution) -> Result<Reply, Failure> {
         let manifest = &execution.version.manifest;
         check_version(child, execution)?;
+        if matches!(execution.photo, Photo::None) && !manifest.has_program() {
+            let why = format!("{} reads photos, and this task has only a row", manifest.name);
+            return Err(Failure::new(v1::Cause::Input, why));
+        }
         execution.photo.check_unchanged().await?;
         let copy = self.copy_for_namespace(execution).await.map_err(disk)?;
         let limit = time_limit(execution);
@@ -247,13 +252,14 @@ impl Runner {
             job: execution.task.map_or(0, |task| task.job),
             task: execution.task.map_or(0, |task| task.task),
             parameters: execution.spec.parameters.clone(),
+            row: execution.row.clone(),
         };
         let grace = if manifest.has_program() {
             PROGRAM_GRACE
         } else {
             Duration::ZERO
         };
-        let reply = timeout(limit + grace, child.request(request))
+        let reply = timeout(limit + grace, child.request(request, execution.listener.clone()))
             .await
             .unwrap_or_else(|_| {
                 child.retire();
@@ -328,6 +334,17 @@ fn time_limit(execution: &Execution) -> Duration {
         us => Duration::from_micros(us),
     };
     limit.min(MAX_PHOTO_TIMEOUT)
+}
+
+/// Adds to a failure at the time limit where that limit is set.
+fn with_setting(mut failure: Failure, execution: &Execution) -> Failure {
+    if failure.cause == v1::Cause::Timeout {
+        failure.message += match execution.spec.photo_timeout_us {
+            0 => "; the limit is `photo_timeout_ms` under [limits] in the manifest",
+            _ => "; the limit is the job's `photo_timeout`",
+        };
+    }
+    failure
 }
 
 fn outcome_of(outcome: Outcome, execution: &Execution) -> Result<Bytes, Failure> {

@@ -21,7 +21,9 @@ use tracing::warn;
 
 use super::gpus::Gpu;
 use super::wear::{Remedy, Wear};
-use super::{LOAD_RETRY_WAIT, MIN_CHILD_MEMORY_MIB, PROGRAM_GRACE, RunnerConfig, TREE_GRACE, Version};
+use super::{
+    LOAD_RETRY_WAIT, Listener, MIN_CHILD_MEMORY_MIB, PROGRAM_GRACE, RunnerConfig, TREE_GRACE, Version,
+};
 use crate::data_dir::OwnFolder;
 use crate::machine::Failure;
 use crate::recognise::child::MAX_THREADS;
@@ -51,8 +53,14 @@ pub(super) struct Child {
     /// True once it must get no further photo.
     is_retired: AtomicBool,
     wear: Mutex<Wear>,
-    requests: mpsc::UnboundedSender<(Request, oneshot::Sender<Reply>)>,
+    requests: mpsc::UnboundedSender<(Request, Asker)>,
     pub end: End,
+}
+
+/// Who waits for the reply to a request.
+struct Asker {
+    answer: oneshot::Sender<Reply>,
+    listener: Option<Listener>,
 }
 
 /// Learns when a child and all that it has started are gone, and what that means for the photos that it held.
@@ -120,7 +128,9 @@ impl Child {
                 Ok(self)
             }
             Ok(Ok(FromChild::Fatal { message, log })) => Err(LoadError { message, log }),
-            Ok(Ok(FromChild::Reply(_))) => Err("it answered before it was asked".to_owned().into()),
+            Ok(Ok(FromChild::Reply(_) | FromChild::Printed { .. })) => {
+                Err("it answered before it was asked".to_owned().into())
+            }
             Ok(Err(_)) => Err(format!("{} while it loaded", self.end.wait().await.message).into()),
             Err(_) => {
                 self.kill().await;
@@ -130,7 +140,7 @@ impl Child {
     }
 
     /// Sends a photo to the child and waits for the answer. Fails if the child ends first.
-    pub async fn request(&self, request: Request) -> Result<Reply, Failure> {
+    pub async fn request(&self, request: Request, listener: Option<Listener>) -> Result<Reply, Failure> {
         if matches!(request.action, Action::Recognise | Action::RecogniseWith(_)) {
             *self.gallery.lock().unwrap_or_else(PoisonError::into_inner) =
                 request.action.gallery().map(str::to_owned);
@@ -138,7 +148,7 @@ impl Child {
         let (answer, answered) = oneshot::channel();
         self.unanswered.fetch_add(1, Ordering::Relaxed);
         // If the child has ended, this drops `answer`.
-        let _ = self.requests.send((request, answer));
+        let _ = self.requests.send((request, Asker { answer, listener }));
         let Ok(reply) = answered.await else {
             let mut failure = self.end.clone().wait().await;
             failure.message += " while it held this photo";
@@ -295,7 +305,7 @@ impl Process {
     async fn converse(
         mut self,
         greet: oneshot::Sender<FromChild>,
-        requests: mpsc::UnboundedReceiver<(Request, oneshot::Sender<Reply>)>,
+        requests: mpsc::UnboundedReceiver<(Request, Asker)>,
     ) -> Failure {
         let pipes = self.process.stdin.take().zip(self.process.stdout.take());
         let broken = match pipes {
@@ -353,7 +363,7 @@ async fn exchange(
     mut stdin: ChildStdin,
     stdout: ChildStdout,
     greet: oneshot::Sender<FromChild>,
-    mut requests: mpsc::UnboundedReceiver<(Request, oneshot::Sender<Reply>)>,
+    mut requests: mpsc::UnboundedReceiver<(Request, Asker)>,
 ) -> Result<(), ChildError> {
     let next = |mut stdout| async move { Some((read(&mut stdout).await, stdout)) };
     let mut messages = std::pin::pin!(futures_util::stream::unfold(BufReader::new(stdout), next));
@@ -361,18 +371,23 @@ async fn exchange(
     loop {
         tokio::select! {
             asked = requests.recv() => {
-                let Some((request, answer)) = asked else { return Ok(()) };
+                let Some((request, asker)) = asked else { return Ok(()) };
                 id += 1;
-                waiting.insert(id, answer);
+                waiting.insert(id, asker);
                 stdin.write_all(&frame::encode(&Request { id, ..request })?).await.map_err(FrameError::Io)?;
             }
             // Whoever has asked may wait no more.
             Some(message) = messages.next() => match (message?, greet.take()) {
                 (first, Some(greet)) => drop(greet.send(first)),
                 (FromChild::Reply(reply), _) => match waiting.remove(&reply.id) {
-                    Some(answer) => drop(answer.send(reply)),
+                    Some(asker) => drop(asker.answer.send(reply)),
                     None => return Err(ChildError::BadReply(format!("it answered {} unasked", reply.id))),
                 },
+                (FromChild::Printed { id, text }, _) => {
+                    if let Some(listener) = waiting.get(&id).and_then(|asker| asker.listener.as_ref()) {
+                        listener(text);
+                    }
+                }
                 (FromChild::Fatal { message, .. }, _) => return Err(ChildError::BadReply(message)),
                 (FromChild::Ready { .. }, _) => return Err(ChildError::BadReply("it said ready twice".into())),
             },

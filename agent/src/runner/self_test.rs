@@ -32,9 +32,10 @@ pub(super) async fn run(child: &Child) -> Result<(), String> {
             max_pixels: MAX_PIXELS,
             max_result_bytes: MAX_RESULT_BYTES,
             timeout_ms: limit.as_millis() as u64,
+            row: manifest.sample_row(),
             ..Request::default()
         };
-        let reply = timeout(limit + PROGRAM_GRACE, child.request(request)).await;
+        let reply = timeout(limit + PROGRAM_GRACE, child.request(request, None)).await;
         let reply = reply.map_err(|_| format!("no answer within {} s", limit.as_secs()))?;
         match reply.map_err(|failure| failure.message)?.outcome {
             Outcome::Ok(result) => check(manifest, &result.to_string()),

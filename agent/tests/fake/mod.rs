@@ -337,7 +337,8 @@ impl Server {
             }
             Some(Said::Heartbeat(beat)) => state.last_beat = Some(beat),
             Some(Said::Leaving(leaving)) => state.leavings.push(leaving.empty),
-            Some(Said::Hello(_) | Said::Noticed(_) | Said::Log(_) | Said::Start(_)) | None => {}
+            Some(Said::Hello(_) | Said::Noticed(_) | Said::Log(_) | Said::Start(_) | Said::Printed(_))
+            | None => {}
         }
     }
 

@@ -182,6 +182,7 @@ impl Child {
             job: Default::default(),
             parameters: String::new(),
             task: Default::default(),
+            row: String::new(),
         };
         frame::write(self.to.as_mut().expect("it is open"), &request).unwrap();
         match self.next() {

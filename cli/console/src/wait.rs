@@ -79,7 +79,16 @@ pub async fn until_ended(
         },
     };
     progress.into_inner().unwrap_or_else(|e| e.into_inner()).finish();
-    ended
+    ended.inspect(|jobs: &Vec<Job>| tell_of_limits(out, jobs))
+}
+
+/// Says which of these jobs have stopped at their limit on cost, and how they go on.
+pub fn tell_of_limits(out: &Out, jobs: &[Job]) {
+    for Job { id, .. } in jobs.iter().filter(|job| job.stopped_at_limit && !out.quiet) {
+        eprintln!(
+            "Job {id} has stopped at its --max-usd. `rebound job resume {id} --max-usd USD` lets it go on."
+        );
+    }
 }
 
 /// Formats job ids for a message: lists the first five, and says how many more there are.

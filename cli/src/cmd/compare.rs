@@ -9,18 +9,21 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::limits::JOBS_AT_ONCE;
 use rebound_console::output::{Align, Table};
-use rebound_console::shown::photo_name;
 use rebound_console::wait::named;
 use rebound_core::types::MicroUsd;
-use rebound_proto::v1::Job;
+use rebound_proto::input;
+use rebound_proto::v1::{Job, TaskResult};
 use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::results::summary;
+use super::results::{input_name, summary};
 
 /// How many photos with different answers are shown.
 const EXAMPLES: usize = 10;
+
+/// So many numbers of each answer are kept, to tell how far they have moved.
+const NUMBERS_MAX: usize = 256;
 
 /// Runs `rebound job compare`.
 pub async fn run(ctx: &mut Context, old: u64, new: u64) -> Result<Exit, Failure> {
@@ -62,21 +65,38 @@ struct Totals {
 }
 
 struct Answer {
-    uri: String,
+    /// The task's URI and row.
+    input: String,
     summary: String,
     /// Digests of the answer, and of the answer without its numbers. A failed photo has none.
     digests: Option<[[u8; 32]; 2]>,
+    /// The first [`NUMBERS_MAX`] of its numbers.
+    numbers: Vec<f64>,
 }
 
 impl Answer {
-    fn new(result: ResultView) -> Answer {
+    fn new(input: String, result: &ResultView) -> Answer {
         let digest = |value: &Value| Sha256::digest(value.to_string()).into();
         let digests = |output: &Value| [false, true].map(|hides| digest(&canonical(output, hides)));
+        let mut numbers = Vec::new();
+        result
+            .output
+            .iter()
+            .for_each(|output| add_numbers(&canonical(output, false), &mut numbers));
         Answer {
-            summary: summary(&result),
+            input,
+            summary: summary(result),
             digests: result.output.as_ref().map(digests),
-            uri: result.uri,
+            numbers,
         }
+    }
+}
+
+fn add_numbers(value: &Value, numbers: &mut Vec<f64>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| add_numbers(item, numbers)),
+        Value::Object(fields) => fields.values().for_each(|field| add_numbers(field, numbers)),
+        other => numbers.extend(other.as_f64().filter(|_| numbers.len() < NUMBERS_MAX)),
     }
 }
 
@@ -104,11 +124,18 @@ impl Answers {
             let name = asked.split('@').next().unwrap_or(asked);
             let (mut pages, mut all) = (client.all_results(job.id, 0), Vec::new());
             while let Some(page) = pages.next().await? {
-                all.extend(ResultView::all(job.id, page).into_iter().map(|result| {
-                    let label = result.version.as_ref().map(|version| format!("{name}@{version}"));
-                    let label = label.or_else(|| result.output.is_some().then(|| asked.to_owned()));
-                    (label, result.ms, Answer::new(result))
-                }));
+                let input = |result: &TaskResult| input::join(&result.uri, &result.row).into_owned();
+                let inputs = Vec::from_iter(page.iter().map(input));
+                all.extend(
+                    ResultView::all(job.id, page)
+                        .iter()
+                        .zip(inputs)
+                        .map(|(result, input)| {
+                            let label = result.version.as_ref().map(|version| format!("{name}@{version}"));
+                            let label = label.or_else(|| result.output.is_some().then(|| asked.to_owned()));
+                            (label, result.ms, Answer::new(input, result))
+                        }),
+                );
             }
             Ok::<_, Failure>(all)
         };
@@ -134,9 +161,9 @@ impl Answers {
         Ok(Answers { totals, photos })
     }
 
-    /// The URIs of the photos, in order.
-    pub fn uris(&self) -> impl Iterator<Item = &str> {
-        self.photos.iter().map(|answer| answer.uri.as_str())
+    /// The URI and the row of each task, in order.
+    pub fn inputs(&self) -> impl Iterator<Item = &str> {
+        self.photos.iter().map(|answer| answer.input.as_str())
     }
 }
 
@@ -152,12 +179,38 @@ struct Comparison<'a> {
     differ_beyond_scores: usize,
     fail_now: usize,
     succeed_now: usize,
+    /// Over the answers that differ in numbers alone; absent if there are none.
+    moved: Option<Moved>,
     examples: Vec<Example<'a>>,
+}
+
+/// How far numbers have moved. Each answer counts with its largest difference.
+#[derive(Debug, PartialEq, Serialize)]
+struct Moved {
+    median: f64,
+    most: f64,
+}
+
+fn moved<'a>(pairs: impl Iterator<Item = (&'a [f64], &'a [f64])>) -> Option<Moved> {
+    let largest = |(old, new): (&[f64], &[f64])| {
+        old.iter()
+            .zip(new)
+            .map(|(old, new)| (old - new).abs())
+            .fold(0.0, f64::max)
+    };
+    let mut moves = Vec::from_iter(pairs.map(largest));
+    moves.sort_by(f64::total_cmp);
+    Some(Moved {
+        most: *moves.last()?,
+        median: moves[moves.len() / 2],
+    })
 }
 
 #[derive(Serialize)]
 struct Example<'a> {
     uri: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    row: Option<Value>,
     old: &'a str,
     new: &'a str,
 }
@@ -173,11 +226,11 @@ enum Change {
 }
 
 fn compare<'a>(old: &'a Answers, new: &'a Answers) -> Comparison<'a> {
-    let before = BTreeMap::from_iter(old.photos.iter().map(|answer| (&answer.uri, answer)));
+    let before = BTreeMap::from_iter(old.photos.iter().map(|answer| (&answer.input, answer)));
     let pairs = new
         .photos
         .iter()
-        .filter_map(|new| Some((*before.get(&new.uri)?, new)));
+        .filter_map(|new| Some((*before.get(&new.input)?, new)));
     let mut changes = Vec::from_iter(pairs.map(|(old, new)| {
         let change = match (old.digests, new.digests) {
             (Some(_), None) => Change::Fails,
@@ -186,11 +239,21 @@ fn compare<'a>(old: &'a Answers, new: &'a Answers) -> Comparison<'a> {
             (old, new) if old != new => Change::Scores,
             _ => Change::None,
         };
-        let (uri, old, new) = (&*new.uri, &*old.summary, &*new.summary);
-        (change, Example { uri, old, new })
+        (change, (old, new))
     }));
     changes.sort_by_key(|(change, _)| std::cmp::Reverse(*change));
     let count = |kind| changes.iter().filter(|(change, _)| *change == kind).count();
+    let of_scores = changes.iter().filter(|(change, _)| *change == Change::Scores);
+    let changed = changes.iter().filter(|(change, _)| *change != Change::None);
+    let example = |(_, (old, new)): &(Change, (&'a Answer, &'a Answer))| {
+        let (uri, row) = input::split(&new.input);
+        Example {
+            uri,
+            row: serde_json::from_str(row).ok(),
+            old: &old.summary,
+            new: &new.summary,
+        }
+    };
     Comparison {
         old: &old.totals,
         new: &new.totals,
@@ -199,9 +262,8 @@ fn compare<'a>(old: &'a Answers, new: &'a Answers) -> Comparison<'a> {
         differ_beyond_scores: count(Change::Answer),
         fail_now: count(Change::Fails),
         succeed_now: count(Change::Succeeds),
-        examples: (changes.into_iter().take(EXAMPLES))
-            .filter_map(|(change, example)| (change != Change::None).then_some(example))
-            .collect(),
+        moved: moved(of_scores.map(|(_, (old, new))| (&*old.numbers, &*new.numbers))),
+        examples: changed.take(EXAMPLES).map(example).collect(),
     }
 }
 
@@ -227,12 +289,16 @@ pub fn print(ctx: &mut Context, old: &Answers, new: &Answers) -> Result<(), Fail
             "\n{} of {} answers differ, {} of them in more than scores and boxes. {} fail now, and {} succeed now.",
             found.differ, found.photos, found.differ_beyond_scores, found.fail_now, found.succeed_now
         ))?;
+        if let Some(Moved { median, most }) = found.moved {
+            let short = |number: f64| format!("{number:.2e}").parse().unwrap_or(number);
+            out.line(&format!("Where only numbers differ, they have moved by {} in the median, and by {} at most.", short(median), short(most)))?;
+        }
         if found.examples.is_empty() {
             return Ok(());
         }
         let mut table = Table::new(&["PHOTO", "OLD", "NEW"].map(left));
         for example in &found.examples {
-            table.row([&*photo_name(example.uri), example.old, example.new]);
+            table.row([&input_name(example.uri, example.row.as_ref()), example.old, example.new]);
         }
         out.line("")?;
         out.table(&mut table)
@@ -249,6 +315,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn each_answer_counts_with_its_largest_move() {
+        let pairs: [(&[f64], &[f64]); 3] = [(&[1.0, 5.0], &[1.5, 1.0]), (&[0.0], &[0.25]), (&[2.0], &[1.0])];
+        assert_eq!(
+            moved(pairs.into_iter()),
+            Some(Moved {
+                median: 1.0,
+                most: 4.0
+            })
+        );
+        assert_eq!(moved(std::iter::empty()), None);
+    }
 
     #[test]
     fn other_scores_and_boxes_are_told_from_other_labels_and_counts() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use rebound_api::jobs::JobView;
+use rebound_api::jobs::{DestinationView, JobView};
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Table, clean, counted, parse_duration, time, to_the_second};
@@ -12,7 +12,7 @@ use rebound_console::wait;
 use rebound_core::policy::{MINUTE_CHEAP, MINUTE_SOON};
 
 use super::select::{MatchedJobs, Selection, environment_of};
-use super::{compare, download, report, rerun, results, retry};
+use super::{compare, download, report, rerun, results, resume, retry};
 use crate::limits::LIST_DEFAULT;
 
 /// The subcommands of `rebound job`.
@@ -76,6 +76,10 @@ pub enum JobCommand {
         #[arg(long, requires = "selection")]
         yes: bool,
     },
+    /// Let a cancelled job go on with the tasks that have no result, also with another version
+    ///
+    /// The job keeps its id, its results and its destination. This also helps a job that has stopped at --max-usd.
+    Resume(resume::ResumeArgs),
     /// Run the failed photos of ended jobs again, uploads too. The reports of their visits are revised
     ///
     /// Name one job, or choose jobs with --since, --cause, --name and --label. Each gets a new job with the same
@@ -108,6 +112,7 @@ impl JobCommand {
         match self {
             Self::List { .. } | Self::Rerun(_) | Self::Compare { .. } => None,
             Self::Download(args) => Some(args.job),
+            Self::Resume(args) => Some(args.job),
             Self::Retry(args) => args.job,
             Self::Show { job, .. } | Self::Explain { job, .. } | Self::Watch { job, .. } => Some(*job),
             Self::Wait { jobs, .. } | Self::Cancel { jobs, .. } => {
@@ -155,6 +160,7 @@ async fn dispatch(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failur
                 cancel(ctx, &jobs).await
             }
         }
+        JobCommand::Resume(args) => resume::run(ctx, &args).await,
         JobCommand::Retry(args) => retry::run(ctx, &args).await,
         JobCommand::Rerun(args) => rerun::run(ctx, args).await,
         JobCommand::Compare { old, new } => compare::run(ctx, old, new).await,
@@ -220,6 +226,7 @@ async fn watch(ctx: &mut Context, job: u64, limit: Option<Duration>) -> Result<E
     if ctx.out.format == Format::Json {
         ctx.out.json(&JobView::from(ended.clone()))?;
     }
+    wait::tell_of_limits(&ctx.out, std::slice::from_ref(&ended));
     Ok(wait::exit_of(&[ended]))
 }
 
@@ -251,6 +258,13 @@ async fn cancel(ctx: &mut Context, jobs: &[u64]) -> Result<Exit, Failure> {
             out.line(&line)
         })
     })?;
+    if let [view] = &*views
+        && view.summary.cancelled > 0
+        && view.summary.destination.is_some()
+    {
+        ctx.out
+            .note(&format!("`rebound job resume {}` lets it go on.", view.job));
+    }
     Ok(Exit::Ok)
 }
 
@@ -312,12 +326,27 @@ fn progress_line(view: &JobView) -> String {
         .as_ref()
         .map(|why| format!(" ({})", clean(why)))
         .unwrap_or_default();
+    let written = view
+        .summary
+        .destination
+        .as_ref()
+        .map_or(String::new(), |destination| format!(", {}", written(destination)));
     format!(
-        "{}  job {} {}: {counts}{why}",
+        "{}  job {} {}: {counts}{written}{why}",
         to_the_second(&time(now)),
         view.job,
         view.status
     )
+}
+
+/// How far the results are at their destination.
+fn written(destination: &DestinationView) -> String {
+    let rows = counted(destination.rows, "row");
+    match &destination.error {
+        Some(error) => format!("{rows} written; the last write has failed: {}", clean(error)),
+        None if destination.complete => format!("all {rows} written"),
+        None => format!("{rows} written"),
+    }
 }
 
 fn facts(view: &JobView) -> Table {
@@ -364,6 +393,25 @@ fn facts(view: &JobView) -> Table {
     }
     if view.summary.usd > 0.0 {
         table.row(["machine time", &format!("${:.4}", view.summary.usd)]);
+    }
+    if let Some(usd) = view.summary.max_usd {
+        table.row([
+            "max usd",
+            &format!(
+                "${usd}{}",
+                if view.summary.stopped_at_limit {
+                    ", reached"
+                } else {
+                    ""
+                }
+            ),
+        ]);
+    }
+    if let Some(destination) = &view.summary.destination {
+        table.row([
+            "destination",
+            &format!("{}: {}", destination.uri, written(destination)),
+        ]);
     }
     table.row(["priority", &view.summary.priority.to_string()]);
     let times = [

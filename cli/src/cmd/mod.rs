@@ -27,6 +27,7 @@ pub mod recogniser;
 pub mod report;
 pub mod rerun;
 pub mod results;
+pub mod resume;
 pub mod retry;
 pub mod running_machines;
 pub mod scale;

@@ -8,7 +8,7 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
 use rebound_console::wait;
 use rebound_core::limits::{PRIORITY_DEFAULT, TASKS_PER_JOB_MAX};
-use rebound_proto::v1::{Job, JobSpec, Label};
+use rebound_proto::v1::{Bulk, Job, JobSpec, Label};
 
 use super::compare::{self, Answers};
 use super::select::Selection;
@@ -56,7 +56,7 @@ pub async fn run(ctx: &mut Context, args: RerunArgs) -> Result<Exit, Failure> {
         .map_err(bad("--deadline"))?;
     let (client, jobs) = (ctx.client(), old_jobs(ctx, &args).await?);
     let old = Answers::of(&client, &jobs).await?;
-    let mut photos = Vec::from_iter(old.uris().map(str::to_owned));
+    let mut photos = Vec::from_iter(old.inputs().map(str::to_owned));
     // A job stays in the region of the uploads only if it begins with them.
     photos.sort_by_key(|uri| !uri.starts_with(rebound_proto::UploadUri::PREFIX));
     let Some(first) = jobs.first().filter(|_| !photos.is_empty()) else {
@@ -65,6 +65,15 @@ pub async fn run(ctx: &mut Context, args: RerunArgs) -> Result<Exit, Failure> {
         ));
     };
     let before = first.spec.clone().unwrap_or_default();
+    // The answers are for the comparison, so they go to no destination.
+    let mut columns = Vec::new();
+    jobs.iter()
+        .filter_map(|job| job.spec.as_ref()?.bulk.as_ref())
+        .for_each(|bulk| rebound_tables::merge(&mut columns, &bulk.columns));
+    let bulk = (!columns.is_empty()).then(|| Bulk {
+        columns,
+        ..Bulk::default()
+    });
     // The old resources may be those of the old version. And a visit's labels would change its report.
     let spec = JobSpec {
         name: format!("rerun of {}", first.id),
@@ -74,6 +83,7 @@ pub async fn run(ctx: &mut Context, args: RerunArgs) -> Result<Exit, Failure> {
         priority: PRIORITY_DEFAULT.into(),
         photo_timeout_us: before.photo_timeout_us,
         region: before.region,
+        bulk,
         labels: vec![Label {
             key: LABEL.to_owned(),
             value: first.id.to_string(),

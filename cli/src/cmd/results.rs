@@ -66,7 +66,7 @@ fn new_table() -> Table {
 fn add_row(table: &mut Table, result: &ResultView) {
     table.row([
         &result.task.to_string(),
-        &*photo_name(&result.uri),
+        &input_name(&result.uri, result.row.as_ref()),
         result.outcome,
         &result.ms.map_or("-".into(), |ms| ms.to_string()),
         &summary(result),
@@ -85,6 +85,21 @@ pub fn summary(result: &ResultView) -> String {
             )
         }
     };
+    shortened(text)
+}
+
+/// The name of a task's file, or else the beginning of its row.
+pub fn input_name(uri: &str, row: Option<&Value>) -> String {
+    match row {
+        Some(row) if uri.is_empty() => shortened(
+            row.get("id")
+                .map_or_else(|| row.to_string(), |id| format!("id {id}")),
+        ),
+        _ => photo_name(uri),
+    }
+}
+
+fn shortened(text: String) -> String {
     if text.chars().count() <= SUMMARY_CHARS_MAX {
         return text;
     }

@@ -14,6 +14,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{clean, counted, parse_duration};
 use rebound_core::state::recognisers::SAMPLE_URI;
+use rebound_proto::input;
 use rebound_proto::v1::{Cause, Job, Label, Outcome};
 
 use super::select::Selection;
@@ -102,8 +103,12 @@ async fn named(client: &Client, job: u64) -> Result<Job, Failure> {
         return Err(Failure::failed(why));
     }
     if old.failed == 0 {
+        let advice = match old.cancelled {
+            0 => "there is nothing to run again".to_owned(),
+            _ => format!("`rebound job resume {job}` runs its cancelled ones"),
+        };
         return Err(Failure::failed(format!(
-            "job {job} has no failed photos: there is nothing to run again"
+            "job {job} has no failed photos: {advice}"
         )));
     }
     Ok(old)
@@ -165,7 +170,7 @@ async fn retry(
                 && result.uri != SAMPLE_URI
             {
                 found.insert(result.cause());
-                photos.push(result.uri);
+                photos.push(input::join(&result.uri, &result.row).into_owned());
             }
         }
     }

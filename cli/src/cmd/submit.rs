@@ -1,5 +1,9 @@
 //! `rebound submit`: turns photos and a specification into jobs, and submits them. Start with [`run`].
 
+mod accepted;
+pub mod bulk;
+mod done;
+mod dry_run;
 mod sources;
 mod unplaceable;
 pub mod visit;
@@ -9,23 +13,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use futures_util::stream::{StreamExt, TryStreamExt};
-use rebound_api::jobs::{JobView, job_state};
-use rebound_api::text::hex_opt;
-use rebound_client::{self, Submission, Submitted, random_key, random_trace_id};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use rebound_client::{Client, Submission, Submitted, random_key, random_trace_id, submit_with};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::limits::JOBS_AT_ONCE;
-use rebound_console::output::{clean, counted, parse_duration, time, time_opt, to_the_second};
+use rebound_console::output::{clean, parse_duration, time};
 use rebound_console::wait;
 use rebound_core::limits::{KEY_BYTES_MAX, PRIORITY_DEFAULT, PRIORITY_MAX, TASKS_PER_JOB_MAX};
 use rebound_core::policy::{MINUTE_CHEAP, MINUTE_SOON};
+use rebound_core::state::visits::VISIT_LABEL;
 use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{JobSpec, Label};
-use serde::Serialize;
 
-use super::job::jobs_table;
-use crate::spec::{self, JobFile, ValueError};
+use crate::spec::{self, JobFile, PhotoCollector, Tasks, ValueError};
+pub use accepted::print_submitted;
+use bulk::{BulkArgs, Terms};
+use sources::Sources;
 
 /// Options of `rebound submit`.
 #[derive(Debug, Args)]
@@ -33,17 +37,19 @@ pub struct SubmitArgs {
     #[command(flatten)]
     job: JobArgs,
     #[command(flatten)]
+    bulk: BulkArgs,
+    #[command(flatten)]
     visit: visit::VisitArgs,
 }
 
 /// Which photos to submit, and how.
 #[derive(Debug, Args)]
 pub struct JobArgs {
-    /// A job specification in YAML or JSON, or photos: files, directories, globs, S3 prefixes, lists, or -
+    /// A job specification in YAML or JSON, or inputs: files, directories, globs, S3 prefixes, lists, tables, or -
     ///
-    /// A list has one path or URI per line, is a table with a column `photo`, `path`, `file` or `url`, or is JSON. With
-    /// -, stdin is a specification or a list. An `s3://` URI that ends with `/`, or has a `*`, is listed with your AWS
-    /// credentials.
+    /// A list has one path or URI per line, or is JSON. A table is CSV, JSON Lines or Parquet, and each row is a task. Its
+    /// file, if it has one, is in a column such as `photo`, `path`, `file` or `url`. With -, stdin is a specification, a
+    /// list or a table. Tables in S3, and `s3://` URIs that end with `/` or have a `*`, are read with your AWS credentials.
     #[arg(required = true, value_name = "SPEC|DIR|GLOB|LIST|-")]
     sources: Vec<String>,
     /// The recogniser to run on the photos; `name@hex` pins its digest
@@ -97,7 +103,7 @@ pub struct JobArgs {
     /// Stop waiting after this time; exit 124
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "wait")]
     wait_timeout: Option<Duration>,
-    /// Check everything and show what would be submitted, but submit nothing
+    /// Check everything, and say what the job would cost and when it would end. Submits nothing
     #[arg(long)]
     dry_run: bool,
     /// Accept local files although servers run on other machines. All workers must see the files under the same paths
@@ -107,72 +113,155 @@ pub struct JobArgs {
 
 /// Runs `rebound submit`: submits the jobs, and waits for them if the user wants that.
 pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
-    submit(ctx, args.job, args.visit.labels()?).await
+    submit(ctx, args.job, &args.bulk, args.visit.labels()?).await
 }
 
 /// Submits photos in jobs that also have the labels of a `visit`.
-pub async fn submit(ctx: &mut Context, args: JobArgs, visit: Vec<Label>) -> Result<Exit, Failure> {
-    let file = sources::read(&args)?;
-    file.notes.iter().for_each(|note| ctx.out.note(note));
-    let (spec, photos, key) = merge_options(&args, file, &visit)?;
+pub async fn submit(
+    ctx: &mut Context,
+    args: JobArgs,
+    bulk: &BulkArgs,
+    visit: Vec<Label>,
+) -> Result<Exit, Failure> {
+    let (mut spec, key, mut tasks, mut terms) = gather(ctx, &args, bulk, &visit).await?;
     warn_if_late(ctx, &spec);
     if !args.shared_files {
-        can_be_read(&ctx.settings.servers.value, &photos)?;
+        can_be_read(&ctx.settings.servers.value, tasks.local.as_deref())?;
     }
-    // Only a listing of S3 may have more photos than a job takes.
-    let full = (photos.len() as u64 > TASKS_PER_JOB_MAX).then_some(TASKS_PER_JOB_MAX);
-    let orders = submissions(&spec, photos, key.as_deref(), args.batch.or(full))?;
+    match terms.failure.take() {
+        Some(failure) if args.dry_run => ctx.out.note(&format!("No quote: {}", clean(&failure.message))),
+        Some(failure) => return Err(failure),
+        None => {}
+    }
+    if let Some(note) = done::skip(&ctx.client(), bulk, &terms.reply.writers, &mut tasks).await? {
+        ctx.out.note(&clean(&note));
+    }
+    if tasks.count == 0 {
+        ctx.out
+            .many(&[(); 0], |out, _| out.line("Nothing is left to submit."))?;
+        return Ok(Exit::Ok);
+    }
+    spec.bulk = bulk.terms_for(&terms, &tasks, args.batch.unwrap_or(u64::MAX).min(tasks.count))?;
+    let is_too_large = spec.bulk.is_none() && tasks.count > TASKS_PER_JOB_MAX;
+    let batch = args.batch.or(is_too_large.then_some(TASKS_PER_JOB_MAX));
+    let orders = submissions(&spec, tasks.count, key.as_deref(), batch)?;
     if args.dry_run {
-        return dry_run(ctx, &spec, &orders);
+        return dry_run::run(ctx, &spec, &tasks, orders.len() as u64, terms.reply.tasks_max > 0).await;
     }
-    let client = ctx.client();
-    let sent = futures_util::stream::iter(orders.iter().map(|order| rebound_client::submit(&client, order)));
-    let mut submitted: Vec<Submitted> = Vec::new();
-    let all = sent.buffered(JOBS_AT_ONCE).try_for_each(|one| {
-        submitted.push(one);
-        std::future::ready(Ok(()))
-    });
-    all.await.map_err(|error| {
-        let failure = Failure::from(error);
-        // A retry does not help a caller who was denied from the start, or whose request is invalid.
-        let is_final = failure.exit == Exit::Usage || (failure.exit == Exit::Denied && submitted.is_empty());
-        let again = match (&key, orders.first()) {
-            // Mention the idempotency key in the error only if this program generated it. Users who passed their own
-            // key already know how to retry.
-            (None, Some(order)) if !is_final => {
-                let key = String::from_utf8_lossy(&order.key);
-                let base = key.split('/').next().unwrap_or(&key).to_string();
-                format!("; to resume, run the same command with --idempotency-key {base}")
-            }
-            _ => String::new(),
-        };
-        let accepted: Vec<u64> = submitted.iter().map(|one| one.job).collect();
-        let accepted = match accepted.len() {
-            0 => String::new(),
-            1 => format!("; job {} was accepted before", accepted[0]),
-            _ => format!("; jobs {} were accepted before", wait::named(&accepted)),
-        };
-        Failure {
-            message: format!("{}{accepted}{again}", failure.message),
-            ..failure
-        }
-    })?;
+    let mut submitted = Vec::new();
+    let sent = send(&ctx.client(), &orders, &mut tasks, batch, &mut submitted).await;
+    // Users who passed their own key already know how to retry.
+    sent.map_err(|failure| with_advice(failure, orders.first().filter(|_| key.is_none()), &submitted))?;
     if let Some(first) = submitted.first() {
         visit::tell(ctx, &spec.labels, first.job).await;
     }
     if args.wait {
-        return wait_for(ctx, &args, &spec.recogniser, &submitted).await;
+        return accepted::wait_for(ctx, args.wait_timeout, &spec, &submitted).await;
     }
     print_submitted(ctx, &orders, &submitted).await
 }
 
-/// Merges options and specification; options win. Returns the job, the URIs of its photos, and the caller's idempotency
-/// key.
+/// Reads the options and the sources. Returns the job, the caller's idempotency key, the tasks, and what the cluster takes.
+async fn gather(
+    ctx: &mut Context,
+    args: &JobArgs,
+    bulk: &BulkArgs,
+    visit: &[Label],
+) -> Result<(JobSpec, Option<String>, Tasks, Terms), Failure> {
+    let (mut sources, client) = (Sources::new(&args.sources)?, ctx.client());
+    if !args.shared_files && bulk.folder().is_some() && !is_here(&ctx.settings.servers.value) {
+        let why = "--to names a folder on this machine, and the servers cannot write there: name a prefix in S3. If all \
+                   servers see the same folder, add --shared-files";
+        return Err(Failure::usage(why).at("--to"));
+    }
+    let is_visit = |labels: &[Label]| labels.iter().any(|label| label.key == VISIT_LABEL);
+    let here = sources.here.clone();
+    let collector = |terms: &Terms| {
+        Ok::<_, Failure>(PhotoCollector::new(
+            here.clone(),
+            terms.reply.inputs.clone(),
+            bulk.rows(terms)?,
+        ))
+    };
+    // The recogniser's manifest decides whether a named file is its input or a specification.
+    let named = args
+        .recogniser
+        .as_deref()
+        .and_then(|name| spec::recogniser(name).ok());
+    let mut terms = match &named {
+        Some(name) if !is_visit(visit) && !is_visit(&args.labels) => {
+            bulk.ask(&client, name, args.dry_run).await?
+        }
+        _ => Terms::default(),
+    };
+    let (spec, key) = merge_options(
+        args,
+        sources.job(&collector(&terms)?, args.recogniser.is_some())?,
+        visit,
+    )?;
+    if is_visit(&spec.labels) {
+        terms = Terms::of_visit();
+    } else if named.is_none() {
+        terms = bulk.ask(&client, &spec.recogniser, args.dry_run).await?;
+    }
+    let mut collector = collector(&terms)?;
+    sources.add_to(&mut collector)?;
+    let (tasks, notes) = collector.finish();
+    notes.iter().for_each(|note| ctx.out.note(&clean(note)));
+    Ok((spec, key, tasks, terms))
+}
+
+/// Sends each order with its `batch` of the tasks, and adds the jobs to `submitted` as they are accepted.
+async fn send(
+    client: &Client,
+    orders: &[Submission],
+    tasks: &mut Tasks,
+    batch: Option<u64>,
+    submitted: &mut Vec<Submitted>,
+) -> Result<(), Failure> {
+    let count = tasks.count;
+    let mut inputs = tasks.inputs()?.map(|input| input.map_err(Failure::from));
+    let Some(batch) = batch else {
+        submitted.push(submit_with(client, &orders[0], count, inputs).await?);
+        return Ok(());
+    };
+    let sent = orders.iter().map(|order| {
+        let inputs = Vec::from_iter(inputs.by_ref().take(batch as usize));
+        submit_with(client, order, inputs.len() as u64, inputs.into_iter())
+    });
+    let all = stream::iter(sent).buffered(JOBS_AT_ONCE).try_for_each(|job| {
+        submitted.push(job);
+        std::future::ready(Ok(()))
+    });
+    all.await
+}
+
+/// Adds which jobs were accepted, and how to go on with the key of the `first` order.
+fn with_advice(failure: Failure, first: Option<&Submission>, submitted: &[Submitted]) -> Failure {
+    // A retry does not help a caller who was denied from the start, or whose request is invalid.
+    let is_final = failure.exit == Exit::Usage || (failure.exit == Exit::Denied && submitted.is_empty());
+    let again = first.filter(|_| !is_final).map_or(String::new(), |order| {
+        let key = String::from_utf8_lossy(&order.key);
+        let base = key.split('/').next().unwrap_or(&key);
+        format!("; to resume, run the same command with --idempotency-key {base}")
+    });
+    let accepted = match &*Vec::from_iter(submitted.iter().map(|accepted| accepted.job)) {
+        [] => String::new(),
+        [job] => format!("; job {job} was accepted before"),
+        jobs => format!("; jobs {} were accepted before", wait::named(jobs)),
+    };
+    Failure {
+        message: format!("{}{accepted}{again}", failure.message),
+        ..failure
+    }
+}
+
+/// Merges options and specification; options win. Returns the job, and the caller's idempotency key.
 fn merge_options(
     args: &JobArgs,
     file: JobFile,
     visit: &[Label],
-) -> Result<(JobSpec, Vec<String>, Option<String>), Failure> {
+) -> Result<(JobSpec, Option<String>), Failure> {
     let bad = |option: &str| {
         let option = option.to_string();
         move |ValueError(why)| Failure::usage(format!("{option}: {why}")).at(option)
@@ -225,19 +314,24 @@ fn merge_options(
         region: args.region.clone().or(file.region).unwrap_or_default(),
         minute_micro_usd: minute,
         parameters: args.parameters.clone().or(file.parameters).unwrap_or_default(),
+        bulk: None,
     };
-    Ok((spec, file.photos, key))
+    Ok((spec, key))
 }
 
-/// Refuses local files if a server runs on another machine, because workers there could not read them.
-fn can_be_read(servers: &[String], photos: &[String]) -> Result<(), Failure> {
-    let is_here = |server: &String| {
+/// True if all servers run on this machine.
+fn is_here(servers: &[String]) -> bool {
+    servers.iter().all(|server| {
         let host = server.rsplit_once(':').map_or(server.as_str(), |(host, _)| host);
         let host = host.trim_matches(['[', ']']);
         host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
-    };
-    match photos.iter().find(|photo| photo.starts_with("file://")) {
-        Some(photo) if !servers.iter().all(is_here) => {
+    })
+}
+
+/// Refuses a local file if a server runs on another machine, because workers there could not read it.
+fn can_be_read(servers: &[String], local: Option<&str>) -> Result<(), Failure> {
+    match local {
+        Some(photo) if !is_here(servers) => {
             let why = "is a file on this machine, and workers on other machines cannot read it: put the photos into S3 \
                        or on a web server and submit their URLs. If all workers see the same folder, add --shared-files";
             Err(Failure::usage(format!("{} {why}", clean(photo))).at("photos"))
@@ -258,31 +352,26 @@ fn warn_if_late(ctx: &mut Context, spec: &JobSpec) {
     }
 }
 
-/// Builds one submit request (`Submission`) for each job. The idempotency key is `key`, or random if `key` is `None`.
-/// With `--batch`, each request's index is appended to its key.
+/// Builds one order for each job, without its tasks. The idempotency key is `key`, or random if `key` is `None`. With a
+/// `batch`, each order's index is appended to its key.
 fn submissions(
     spec: &JobSpec,
-    photos: Vec<String>,
+    tasks: u64,
     key: Option<&str>,
     batch: Option<u64>,
 ) -> Result<Vec<Submission>, Failure> {
     let base = key.map_or_else(random_key, String::from);
     let trace_id = random_trace_id();
-    let order = |photos: Vec<String>, key: String| Submission {
+    let order = |key: String| Submission {
         spec: spec.clone(),
-        photos,
+        photos: Vec::new(),
         key: Bytes::from(key),
         trace_id: trace_id.clone(),
     };
     let Some(batch) = batch else {
-        return Ok(vec![order(photos, base)]);
+        return Ok(vec![order(base)]);
     };
-    let size = usize::try_from(batch).unwrap_or(usize::MAX);
-    let orders: Vec<Submission> = photos
-        .chunks(size)
-        .enumerate()
-        .map(|(i, chunk)| order(chunk.to_vec(), format!("{base}/{i}")))
-        .collect();
+    let orders = Vec::from_iter((0..tasks.div_ceil(batch)).map(|index| order(format!("{base}/{index}"))));
     match orders.iter().map(|order| order.key.len()).max() {
         Some(longest) if longest > KEY_BYTES_MAX => {
             let why =
@@ -293,229 +382,17 @@ fn submissions(
     }
 }
 
-#[derive(Serialize)]
-struct SubmittedView {
-    job: u64,
-    name: String,
-    photos: u64,
-    state: &'static str,
-    placeable: bool,
-    /// False if a submitted job cannot start now and no connected worker is known to have any version of its
-    /// recogniser.
-    recogniser_offered: bool,
-    /// The recogniser that the user may have meant, if the one that the job asks for seems to be misspelt.
-    nearest_recogniser: Option<String>,
-    /// Number of photos of the job's environment that run before this job's photos.
-    ahead: Option<u64>,
-    /// When the job is expected to end, in RFC 3339.
-    expected_done_at: Option<String>,
-    /// Whether the job will miss its deadline if it ends at `expected_done_at`.
-    too_late: bool,
-    repeated: bool,
-    idempotency_key: String,
-    trace_id: Option<String>,
-}
-
-/// Prints the submitted jobs and when they are expected to end. If no worker can run them, also prints why. All
-/// `orders` must name the same recogniser.
-pub async fn print_submitted(
-    ctx: &mut Context,
-    orders: &[Submission],
-    submitted: &[Submitted],
-) -> Result<Exit, Failure> {
-    let recogniser = orders.first().map_or("", |order| &order.spec.recogniser);
-    let lack = unplaceable::diagnose(&ctx.client(), recogniser, submitted).await;
-    let view = |(order, submitted): (&Submission, &Submitted)| SubmittedView {
-        job: submitted.job,
-        name: order.spec.name.clone(),
-        photos: submitted.photos,
-        state: job_state(submitted.state),
-        placeable: submitted.placeable,
-        recogniser_offered: lack.as_ref().is_none_or(|lack| lack.is_offered),
-        nearest_recogniser: lack.as_ref().and_then(|lack| lack.nearest.clone()),
-        ahead: submitted.outlook.map(|outlook| outlook.ahead),
-        expected_done_at: submitted
-            .outlook
-            .and_then(|outlook| time_opt(outlook.expected_done_us)),
-        too_late: submitted.outlook.is_some_and(|outlook| outlook.too_late),
-        repeated: submitted.repeated,
-        idempotency_key: String::from_utf8_lossy(&order.key).into_owned(),
-        trace_id: hex_opt(&submitted.trace_id),
-    };
-    let views: Vec<SubmittedView> = orders.iter().zip(submitted).map(view).collect();
-    let quiet = ctx.out.quiet;
-    ctx.out.many(&views, |out, views| {
-        views.iter().try_for_each(|view| {
-            let verb = if view.repeated {
-                "had been submitted before"
-            } else {
-                "submitted"
-            };
-            let name = clean(&view.name);
-            if quiet {
-                out.line(&view.job.to_string())
-            } else {
-                out.line(&format!(
-                    "Job {} \"{name}\" {verb}: {}, {}.",
-                    view.job,
-                    counted(view.photos, "photo"),
-                    if view.state == "closed" {
-                        "accepted"
-                    } else {
-                        view.state
-                    }
-                ))
-            }
-        })
-    })?;
-    // One command may submit thousands of jobs, but prints the expected end of only a few. Prefer jobs that will miss
-    // their deadline.
-    let mut told: Vec<&SubmittedView> = views.iter().collect();
-    told.sort_by_key(|view| !view.too_late);
-    for view in told.into_iter().take(OUTLOOKS_PRINTED) {
-        print_outlook(ctx, view);
-    }
-    if let Some(job) = submitted.first().map(|submitted| submitted.job) {
-        ctx.out.note(&format!(
-            "Next: rebound job watch {job}   rebound job results {job}   rebound job report {job}"
-        ));
-    }
-    if let Some(lack) = lack {
-        ctx.out.note(&lack.note);
-        return Ok(Exit::NotPlaceable);
-    }
-    Ok(Exit::Ok)
-}
-
-/// Maximum number of jobs for which `rebound submit` prints the expected end. JSON output has it for all jobs.
-const OUTLOOKS_PRINTED: usize = 5;
-
-fn print_outlook(ctx: &mut Context, view: &SubmittedView) {
-    let (Some(ahead), Some(at)) = (view.ahead, &view.expected_done_at) else {
-        return;
-    };
-    let ahead = counted(ahead, "photo");
-    ctx.out.note(&format!(
-        "Job {}: {ahead} ahead of it, expected to be done at {}.",
-        view.job,
-        to_the_second(at)
-    ));
-    if view.too_late {
-        ctx.out.note(&format!(
-            "Job {} cannot make its deadline by this estimate. It is accepted all the same.",
-            view.job
-        ));
-    }
-}
-
-async fn wait_for(
-    ctx: &mut Context,
-    args: &JobArgs,
-    recogniser: &str,
-    submitted: &[Submitted],
-) -> Result<Exit, Failure> {
-    let jobs: Vec<u64> = submitted.iter().map(|submitted| submitted.job).collect();
-    let listed = jobs
-        .iter()
-        .take(5)
-        .map(u64::to_string)
-        .collect::<Vec<_>>()
-        .join(" ");
-    let more = if jobs.len() > 5 {
-        format!(" and {} more", jobs.len() - 5)
-    } else {
-        String::new()
-    };
-    ctx.out.note(&format!(
-        "Submitted job {listed}{more}; if this command is interrupted, run: rebound job wait {listed}"
-    ));
-    if let Some(lack) = unplaceable::diagnose(&ctx.client(), recogniser, submitted).await {
-        ctx.out.note(&lack.note);
-    }
-    let ended = wait::until_ended(&ctx.client(), &jobs, args.wait_timeout, &ctx.out).await?;
-    let exit = wait::exit_of(&ended);
-    let views: Vec<JobView> = ended.into_iter().map(Into::into).collect();
-    ctx.out
-        .many(&views, |out, views| out.table(&mut jobs_table(views)))?;
-    if let Some(job) = jobs.first() {
-        ctx.out.note(&format!(
-            "Next: rebound job results {job}   rebound job report {job}"
-        ));
-    }
-    Ok(exit)
-}
-
-#[derive(Serialize)]
-struct DryRunView<'a> {
-    dry_run: bool,
-    name: &'a str,
-    recogniser: &'a str,
-    priority: u32,
-    /// True if the user chose no priority. A visit then gets its environment's, which a dry run does not look up.
-    priority_is_default: bool,
-    deadline_in_ms: Option<u64>,
-    deadline_at: Option<String>,
-    jobs: usize,
-    photos: usize,
-    first_photo: Option<&'a str>,
-    last_photo: Option<&'a str>,
-}
-
-fn dry_run(ctx: &mut Context, spec: &JobSpec, orders: &[Submission]) -> Result<Exit, Failure> {
-    let view = DryRunView {
-        dry_run: true,
-        name: &spec.name,
-        recogniser: &spec.recogniser,
-        priority: spec.priority,
-        priority_is_default: spec.priority_is_default(),
-        deadline_in_ms: spec.deadline.and_then(|d| {
-            if let Deadline::DeadlineInUs(us) = d {
-                Some(us / 1_000)
-            } else {
-                None
-            }
-        }),
-        deadline_at: spec.deadline.and_then(|d| {
-            if let Deadline::DeadlineAtUs(us) = d {
-                Some(time(us))
-            } else {
-                None
-            }
-        }),
-        jobs: orders.len(),
-        photos: orders.iter().map(|order| order.photos.len()).sum(),
-        first_photo: orders
-            .first()
-            .and_then(|order| order.photos.first())
-            .map(String::as_str),
-        last_photo: orders
-            .last()
-            .and_then(|order| order.photos.last())
-            .map(String::as_str),
-    };
-    ctx.out.one(&view, |out, view| {
-        let what = format!(
-            "{} in {} for {}",
-            counted(view.photos as u64, "photo"),
-            counted(view.jobs as u64, "job"),
-            clean(view.recogniser)
-        );
-        out.line(&format!("Would submit {what}, named \"{}\".", clean(view.name)))
-    })?;
-    Ok(Exit::Ok)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn files_of_this_machine_are_not_for_workers_elsewhere() {
-        let check = |server: &str, photo: &str| can_be_read(&[server.to_owned()], &[photo.to_owned()]);
+        let check = |server: &str, photo: &str| can_be_read(&[server.to_owned()], Some(photo));
         for here in ["127.0.0.1:7401", "[::1]:7401", "localhost:7401"] {
             assert!(check(here, "file:///a.jpg").is_ok(), "{here}");
         }
-        assert!(check("10.0.0.7:7401", "s3://shelf/a.jpg").is_ok());
+        assert!(can_be_read(&["10.0.0.7:7401".to_owned()], None).is_ok());
         let refused = check("10.0.0.7:7401", "file:///a.jpg").unwrap_err();
         assert!(
             refused.message.contains("put the photos into S3"),

@@ -12,6 +12,9 @@ use super::results::summary;
 /// The placeholder that servers send instead of the real fence if the caller may see only its own environment.
 const HIDDEN: u64 = 1;
 
+/// How often `logs --follow` asks. Agents send new lines once a second.
+const FOLLOW_EVERY: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// The subcommands of `rebound task`. A task is one photo of a job.
 #[derive(Debug, Subcommand)]
 pub enum TaskCommand {
@@ -29,6 +32,9 @@ pub enum TaskCommand {
         /// The photo's index in the job, from 0
         #[arg(default_value_t = 0)]
         task: u64,
+        /// Go on printing new lines until the task has ended
+        #[arg(long, short)]
+        follow: bool,
     },
 }
 
@@ -36,13 +42,25 @@ pub enum TaskCommand {
 pub async fn run(ctx: &mut Context, command: TaskCommand) -> Result<Exit, Failure> {
     match command {
         TaskCommand::Show { job, task } => show(ctx, job, task).await,
-        TaskCommand::Logs { job, task } => logs(ctx, job, task).await,
+        TaskCommand::Logs {
+            job,
+            task,
+            follow: false,
+        } => logs(ctx, job, task).await,
+        TaskCommand::Logs {
+            job,
+            task,
+            follow: true,
+        } => follow(ctx, job, task).await,
     }
 }
 
 async fn logs(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
-    let logs = ctx.client().task_with_logs(job, task).await?.logs;
-    let views: Vec<LogView> = logs.into_iter().map(Into::into).collect();
+    let reply = ctx.client().task_with_logs(job, task).await?;
+    let running = reply
+        .running_log
+        .filter(|_| reply.given != 0 && reply.result.is_none());
+    let views: Vec<LogView> = reply.logs.into_iter().map(Into::into).collect();
     ctx.out.many(&views, |out, views| {
         for view in views {
             let (how, at) = (
@@ -52,12 +70,61 @@ async fn logs(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
             out.line(&format!("--- {at}, worker {}: {how}", view.worker))?;
             view.text.lines().try_for_each(|line| out.line(&clean(line)))?;
         }
+        if let Some(running) = &running {
+            out.line(&format!("--- running on worker {}", reply.worker))?;
+            running.text.lines().try_for_each(|line| out.line(&clean(line)))?;
+        }
         Ok(())
     })?;
-    if views.is_empty() {
-        ctx.out.note("No attempt that has ended has printed anything.");
+    if views.is_empty() && running.is_none() {
+        ctx.out.note("No attempt has printed anything.");
     }
     Ok(Exit::Ok)
+}
+
+/// Prints each line once, as it comes. If no line comes while the task runs, prints what [`logs`] does.
+async fn follow(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
+    let (client, mut looks) = (ctx.client(), tokio::time::interval(FOLLOW_EVERY));
+    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // The attempt, and how many of its bytes are printed.
+    let mut seen = None;
+    loop {
+        looks.tick().await;
+        let reply = client.task_with_logs(job, task).await?;
+        if let Some(log) = &reply.running_log {
+            let printed = match seen {
+                Some((attempt, printed)) if attempt == log.attempt => printed,
+                None => log.start,
+                Some(_) => {
+                    ctx.out.note("--- another attempt, or another leader");
+                    log.start
+                }
+            };
+            if printed < log.start {
+                ctx.out
+                    .note(&format!("--- {} left out", counted(log.start - printed, "byte")));
+            }
+            for line in log
+                .text
+                .get(printed.saturating_sub(log.start) as usize..)
+                .unwrap_or_default()
+                .lines()
+            {
+                ctx.out.one(&serde_json::json!({ "line": line }), |out, _| {
+                    out.line(&clean(line))
+                })?;
+            }
+            ctx.out.flush()?;
+            seen = Some((log.attempt, log.start + log.text.len() as u64));
+        }
+        if reply.result.is_some() || reply.state == "cancelled" {
+            return if seen.is_none() {
+                logs(ctx, job, task).await
+            } else {
+                Ok(Exit::Ok)
+            };
+        }
+    }
 }
 
 async fn show(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
@@ -80,7 +147,12 @@ async fn show(ctx: &mut Context, job: u64, task: u64) -> Result<Exit, Failure> {
 fn facts(view: &TaskView) -> Table {
     let mut table = Table::facts();
     table.row(["task", &format!("{} of job {}", view.task, view.job)]);
-    table.row(["photo", &photo(&view.uri)]);
+    if !view.uri.is_empty() {
+        table.row(["photo", &photo(&view.uri)]);
+    }
+    if let Some(row) = &view.row {
+        table.row(["row", &row.to_string()]);
+    }
     table.row(["state", &view.state]);
     if let Some(worker) = view.worker {
         let at = view.given.filter(|given| *given > HIDDEN);

@@ -58,9 +58,19 @@ pub struct OddFiles {
     /// Folders that are not searched, by the reason.
     folders: BTreeMap<&'static str, u64>,
     unread: BTreeMap<String, u64>,
+    /// True if the recogniser's manifest says which files it takes.
+    is_stated: bool,
 }
 
 impl OddFiles {
+    /// Starts to count. `is_stated` is true if the recogniser's manifest says which files it takes.
+    pub fn new(is_stated: bool) -> OddFiles {
+        OddFiles {
+            is_stated,
+            ..OddFiles::default()
+        }
+    }
+
     /// Counts a file that was found in a folder but is left out of the job. Such a file is hidden, is not a photo, or
     /// is a photo that the built-in recognisers cannot read.
     pub fn skip(&mut self, path: &Path) {
@@ -85,7 +95,7 @@ impl OddFiles {
     /// user's own recogniser may read it.
     pub fn take(&mut self, path: &Path) {
         let ending = ending(path);
-        if converter(&ending).is_some() {
+        if !self.is_stated && converter(&ending).is_some() {
             *self.unread.entry(ending).or_default() += 1;
         }
     }
@@ -103,6 +113,7 @@ impl OddFiles {
         for (ending, count) in &self.skipped {
             skipped.push(match (ending.as_str(), converter(ending)) {
                 ("", _) => format!("{count} without an extension"),
+                _ if self.is_stated => format!("{count} .{ending}, not in the recogniser's `inputs`"),
                 (_, None) => format!("{count} .{ending}, no photo"),
                 (_, Some(_)) => format!("{count} .{ending}, which is not read{}", how(ending)),
             });

@@ -1,8 +1,6 @@
 //! Reads the fields of a job specification. `docs/job-spec.schema.json` describes the same fields for editors. Start
 //! with [`parse`].
 
-use std::path::PathBuf;
-
 use rebound_core::limits::{ATTEMPTS_MAX, KEY_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PRIORITY_MAX};
 use rebound_proto::limits::PARAMETERS_BYTES_MAX;
 use rebound_proto::v1::job_spec::Deadline;
@@ -71,10 +69,6 @@ pub struct JobFile {
     pub labels: Vec<Label>,
     /// The idempotency key: submitting the same photos again with the same key returns the same job.
     pub idempotency_key: Option<String>,
-    /// Absolute URIs of the job's photos, in the order of the file.
-    pub photos: Vec<String>,
-    /// Notes for people on files that the job leaves out, and on photos that the recogniser may be unable to read.
-    pub notes: Vec<String>,
 }
 
 /// The place of a value in a specification file, for error messages.
@@ -98,15 +92,15 @@ impl Location<'_> {
     }
 }
 
-/// Parses the specification `text` of `file`: as JSON if `json`, else as YAML. Relative paths are relative to `base`.
-/// More than `photos_max` photos are an error.
-pub fn parse(
-    file: &str,
-    text: &str,
-    json: bool,
-    base: PathBuf,
-    photos_max: usize,
-) -> Result<JobFile, SpecError> {
+/// The field `photos` of a specification. What it stands for depends on the recogniser, so it is read last.
+#[derive(Debug)]
+pub struct PhotosField {
+    file: String,
+    node: Node,
+}
+
+/// Parses the specification `text` of `file`: as JSON if `json`, else as YAML.
+pub fn parse(file: &str, text: &str, json: bool) -> Result<(JobFile, PhotosField), SpecError> {
     let root = node::parse(file, text, json)?;
     let Value::Map(fields) = &root.value else {
         let message = format!(
@@ -120,7 +114,7 @@ pub fn parse(
         });
     };
     let mut job = JobFile::default();
-    let mut seen = Vec::new();
+    let (mut has_version, mut photos) = (false, None);
     for (key, node) in fields {
         let location = Location {
             file,
@@ -129,7 +123,11 @@ pub fn parse(
             column: node.column,
         };
         match key.name.as_str() {
-            "version" => version(&node.value).map_err(|m| location.error(m))?,
+            "version" => {
+                has_version = version(&node.value)
+                    .map(|()| true)
+                    .map_err(|m| location.error(m))?
+            }
             "name" => job.name = Some(text_of(node, value::job_name).map_err(|m| location.error(m))?),
             "recogniser" => job.recogniser = Some(text_of(node, recogniser).map_err(|m| location.error(m))?),
             "parameters" => {
@@ -166,23 +164,25 @@ pub fn parse(
             "idempotency_key" => {
                 job.idempotency_key = Some(text_of(node, key_text).map_err(|m| location.error(m))?)
             }
-            "photos" => (job.photos, job.notes) = photos(&location, node, base.clone(), photos_max)?,
+            "photos" => photos = Some(node.clone()),
             _ => return Err(unknown_field(file, "", key, &FIELDS)),
         }
-        seen.push(key.name.as_str());
     }
-    match ["version", "photos"]
-        .into_iter()
-        .find(|name| !seen.contains(name))
-    {
-        Some("version") => Err(missing(file, &root, "version", "is missing; write `version: 1`")),
-        Some(name) => Err(missing(
+    match photos {
+        _ if !has_version => Err(missing(file, &root, "version", "is missing; write `version: 1`")),
+        None => Err(missing(
             file,
             &root,
-            name,
+            "photos",
             "is missing; name the photos by path, {dir: …}, {glob: …} or {list: …}",
         )),
-        None => Ok(job),
+        Some(node) => Ok((
+            job,
+            PhotosField {
+                file: file.to_owned(),
+                node,
+            },
+        )),
     }
 }
 
@@ -382,29 +382,27 @@ pub fn label(text: &str) -> Result<Label, ValueError> {
     Ok(Label { key, value })
 }
 
-/// Reads the field `photos`. Returns the photos' URIs, and [`JobFile::notes`].
-fn photos(
-    location: &Location<'_>,
-    node: &Node,
-    base: PathBuf,
-    photos_max: usize,
-) -> Result<(Vec<String>, Vec<String>), SpecError> {
-    let mut collector = PhotoCollector::new(base);
-    match &node.value {
-        Value::List(entries) => {
-            for (i, entry) in entries.iter().enumerate() {
-                add(location.file, &format!("photos[{i}]"), entry, &mut collector)?;
+impl PhotosField {
+    /// Adds the tasks that the field names.
+    pub fn add_to(&self, collector: &mut PhotoCollector) -> Result<(), SpecError> {
+        let PhotosField { file, node } = self;
+        match &node.value {
+            Value::List(entries) => {
+                for (i, entry) in entries.iter().enumerate() {
+                    add(file, &format!("photos[{i}]"), entry, collector)?;
+                }
             }
+            _ => add(file, "photos", node, collector)?,
         }
-        _ => add(location.file, "photos", node, &mut collector)?,
-    }
-    let (uris, notes) = collector.finish();
-    match uris.len() {
-        0 => Err(location.error("names no photo; a job has at least one")),
-        n if n > photos_max => Err(location.error(format!(
-            "{n} photos; a job has at most {photos_max}: make several jobs of them with --batch N"
-        ))),
-        _ => Ok((uris, notes)),
+        if collector.is_empty() {
+            return Err(missing(
+                file,
+                node,
+                "photos",
+                "names no photo; a job has at least one",
+            ));
+        }
+        Ok(())
     }
 }
 

@@ -2,12 +2,21 @@
 
 use super::*;
 
+use crate::spec::Rows;
+
+fn read(file: &str, text: &str, json: bool) -> Result<(JobFile, Vec<String>), String> {
+    let (job, photos) = parse(file, text, json).map_err(|error| error.to_string())?;
+    let mut collector = PhotoCollector::new("/base".into(), None, Rows::Kept);
+    photos.add_to(&mut collector).map_err(|error| error.to_string())?;
+    Ok((job, collector.finish().0.inputs().unwrap().flatten().collect()))
+}
+
 fn yaml(text: &str) -> Result<JobFile, String> {
-    parse("job.yaml", text, false, "/base".into(), 100_000).map_err(|error| error.to_string())
+    read("job.yaml", text, false).map(|(job, _)| job)
 }
 
 fn json(text: &str) -> Result<JobFile, String> {
-    parse("job.json", text, true, "/base".into(), 100_000).map_err(|error| error.to_string())
+    read("job.json", text, true).map(|(job, _)| job)
 }
 
 const FULL_YAML: &str = r#"
@@ -57,25 +66,20 @@ fn full() -> JobFile {
         max_attempts: Some(2),
         labels: vec![label("customer", "acme"), label("wave", "2026-11-21")],
         idempotency_key: Some("wave-88121".into()),
-        photos: vec!["file:///a.jpg".into(), "file:///b%20c.jpg".into()],
-        notes: Vec::new(),
         parameters: None,
     }
 }
 
 #[test]
 fn every_field_is_read_from_yaml_and_json() {
-    assert_eq!(yaml(FULL_YAML), Ok(full()));
-    assert_eq!(json(FULL_JSON), Ok(full()));
+    let wanted = Ok((full(), vec!["file:///a.jpg".into(), "file:///b%20c.jpg".into()]));
+    assert_eq!(read("job.yaml", FULL_YAML, false), wanted);
+    assert_eq!(read("job.json", FULL_JSON, true), wanted);
 }
 
 #[test]
 fn the_least_specification() {
-    let photos = vec!["file:///x.jpg".to_string()];
-    let least = JobFile {
-        photos,
-        ..JobFile::default()
-    };
+    let least = JobFile::default();
     assert_eq!(yaml("version: 1\nphotos: file:///x.jpg\n"), Ok(least.clone()));
     assert_eq!(json(r#"{"version":1,"photos":["file:///x.jpg"]}"#), Ok(least));
 }
@@ -300,14 +304,6 @@ fn nothing_said_by_aliases_grows_without_bound() {
     yaml(&text).expect_err("ten to the twelfth values");
     let deep = format!("version: 1\nphotos: {}{}", "[".repeat(40), "]".repeat(40));
     yaml(&deep).expect_err("forty deep");
-}
-
-#[test]
-fn a_job_has_at_most_so_many_photos() {
-    let list = |n: usize| format!("version: 1\nphotos:\n{}", "- file:///a.jpg\n".repeat(n));
-    assert_eq!(yaml(&list(100_000)).map(|job| job.photos.len()), Ok(100_000));
-    let complaint = "job.yaml:3:3: photos: 100001 photos; a job has at most 100000: make several jobs of them with --batch N";
-    assert_eq!(yaml(&list(100_001)), Err(complaint.into()));
 }
 
 #[test]

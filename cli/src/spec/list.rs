@@ -8,7 +8,7 @@ use super::SpecError;
 use super::job::FIELDS;
 
 /// Accepted names of the table column or JSON field with the photos.
-const NAMES: [&str; 9] = [
+pub const NAMES: [&str; 9] = [
     "photo",
     "photos",
     "uri",
@@ -34,8 +34,10 @@ pub struct Entry {
 pub fn is_spec(text: &str) -> bool {
     let (_, rest) = first_line(text);
     if rest.starts_with('{') {
-        let first = Deserializer::from_str(rest).into_iter::<Value>().next();
-        return match first {
+        let mut values = Deserializer::from_str(rest).into_iter::<Value>();
+        return match values.next() {
+            // A specification is one value. Several are rows.
+            Some(Ok(_)) if rest[values.byte_offset()..].trim_start().starts_with('{') => false,
             Some(Ok(value)) => {
                 let has = |name: &str| value.get(name).is_some();
                 has("version") || has("recogniser") || field(&value).is_none()
@@ -52,6 +54,60 @@ pub fn is_spec(text: &str) -> bool {
     key.is_some_and(|(key, _)| FIELDS.contains(&key.trim_matches('"')))
 }
 
+/// What the beginning of a text shows.
+pub enum Shape<'a> {
+    /// JSON objects that are rows.
+    Objects,
+    /// Any other JSON.
+    Paths,
+    /// A header that names the column of the photos.
+    Header {
+        /// The number of its columns.
+        width: usize,
+        /// True if a line begins with `#`.
+        has_comments: bool,
+    },
+    /// Other lines, with the first.
+    Lines(&'a str),
+}
+
+/// Tells the forms of a list or table apart. `text` may end anywhere.
+pub fn shape<'a>(file: &str, text: &'a str) -> Shape<'a> {
+    let (_, rest) = first_line(text);
+    let element = rest.strip_prefix('[').map_or(rest, str::trim_start);
+    if element.starts_with('{') {
+        let first = Deserializer::from_str(element).into_iter::<Value>().next();
+        return match first {
+            Some(Ok(first))
+                if field(&first).is_some_and(|photos| photos.is_array() || photos.is_object()) =>
+            {
+                Shape::Paths
+            }
+            Some(Err(error)) if error.is_eof() && element[1..].trim_start().starts_with("\"photos\"") => {
+                Shape::Paths
+            }
+            _ => Shape::Objects,
+        };
+    } else if rest.starts_with('[') && element.starts_with(['"', '[', ']']) {
+        return Shape::Paths;
+    }
+    let mut rows = Table::without_header(file, rest, |row| column(row).is_some())
+        .into_iter()
+        .flatten();
+    match rows.next() {
+        Some(Ok(header)) => Shape::Header {
+            width: header.width(),
+            has_comments: text.lines().any(|line| line.trim_start().starts_with('#')),
+        },
+        _ => Shape::Lines(rest.lines().next().unwrap_or_default()),
+    }
+}
+
+/// The column with the photos, if this row is a header.
+fn column(row: &Row<'_>) -> Option<usize> {
+    NAMES.iter().find_map(|name| row.position(name))
+}
+
 /// The photos of a list. Leaves out empty lines and lines that begin with `#`.
 ///
 /// # Errors
@@ -64,7 +120,6 @@ pub fn entries(file: &str, text: &str) -> Result<Vec<Entry>, SpecError> {
     {
         return found;
     }
-    let column = |row: &Row<'_>| NAMES.iter().find_map(|name| row.position(name));
     let mut rows = Table::without_header(file, rest, |row| column(row).is_some())
         .into_iter()
         .flatten();
@@ -110,22 +165,21 @@ fn first_line(text: &str) -> (u64, &str) {
     (above, rest.trim_start())
 }
 
-/// Parses a list with one photo on each line. Removes quotes around a path or URI.
+/// Parses a list with one photo on each line.
 fn lines(above: u64, text: &str) -> impl Iterator<Item = Entry> {
-    let all = text
-        .lines()
-        .zip(above + 1..)
-        .map(|(line, number)| (line.trim(), number));
-    let photos = all.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-    photos.map(|(text, line)| {
-        let quoted = ['"', '\'']
-            .iter()
-            .find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote));
-        Entry {
-            line,
-            photo: quoted.unwrap_or(text).to_owned(),
-        }
+    text.lines().zip(above + 1..).filter_map(|(text, line)| {
+        let photo = entry_of(text)?.to_owned();
+        Some(Entry { line, photo })
     })
+}
+
+/// The path or URI on a line, without quotes. `None` for an empty line or a comment.
+pub fn entry_of(line: &str) -> Option<&str> {
+    let text = Some(line.trim()).filter(|text| !text.is_empty() && !text.starts_with('#'))?;
+    let unquoted = ['"', '\'']
+        .iter()
+        .find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote));
+    Some(unquoted.unwrap_or(text))
 }
 
 /// Parses a list of photos that consists of JSON values. Returns `None` if the text only looks like JSON and is a list

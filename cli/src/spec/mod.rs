@@ -10,18 +10,21 @@ mod node;
 mod photos;
 mod read;
 mod s3;
+mod table;
+mod tasks;
 mod value;
 
 use std::fmt;
 
 use rebound_console::exit::{Exit, Failure};
 
-pub use format::is_any_photo;
-pub use job::{JobFile, key_text, label, parameters, parse, recogniser, region};
+pub use job::{JobFile, PhotosField, key_text, label, parameters, parse, recogniser, region};
 pub use list::is_spec;
-pub use photos::{PhotoCollector, Photos, has_scheme, looks_like_glob};
-pub use read::{STDIN, read_file, read_stdin};
-pub use s3::{buckets, is_listing};
+pub use photos::{PhotoCollector, Photos, Rows, has_scheme, looks_like_glob};
+pub use read::{read_as, read_file};
+pub use s3::{buckets, download, list};
+pub use table::{Base, Listing};
+pub use tasks::{Tasks, no_room};
 pub use value::{deadline, dollars, job_name};
 
 /// An error in a specification, in a list of photos, or in the photos themselves.
@@ -87,5 +90,18 @@ pub struct ValueError(pub String);
 impl<T: Into<String>> From<T> for ValueError {
     fn from(message: T) -> Self {
         Self(message.into())
+    }
+}
+
+impl From<ValueError> for SpecError {
+    /// An error that has no place yet.
+    fn from(ValueError(message): ValueError) -> Self {
+        Self::of_file("", message)
+    }
+}
+
+impl From<ValueError> for Failure {
+    fn from(ValueError(message): ValueError) -> Self {
+        Self::failed(message)
     }
 }

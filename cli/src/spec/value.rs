@@ -204,7 +204,7 @@ mod tests {
             photo_timeout("0s"),
             mistake("must be longer than 0s; leave it out for the default")
         );
-        assert_eq!(photo_timeout("61m"), mistake("is more than 3600 s"));
+        assert_eq!(photo_timeout("49h"), mistake("is more than 172800 s"));
     }
 
     #[test]

@@ -98,9 +98,11 @@ impl Version {
                 gpus: manifest.resources.gpus,
             }),
             concurrency: manifest.concurrency(),
+            inputs: manifest.inputs().map(|endings| v1::Inputs { endings }),
             platform: Some(v1::Platform {
                 arch: arch.into(),
                 sandbox: manifest.has_program(),
+                bulk: manifest.needs_bulk(),
                 ..Default::default()
             }),
             secrets: self.secrets.clone().into_iter().collect(),

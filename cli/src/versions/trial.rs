@@ -317,7 +317,7 @@ fn start(
         // It only repeats the error that it answers with.
         None => agent.stderr(Stdio::null()),
     };
-    let sample = manifest.server().and_then(|server| server.sample.as_deref());
+    let sample = manifest.takes().and_then(|takes| takes.sample);
     let sample = folders
         .recogniser()
         .join(sample.unwrap_or(SELF_TEST_PHOTO.as_ref()));
@@ -338,6 +338,7 @@ fn read(
         max_pixels: manifest.limits.max_pixels,
         max_result_bytes: MAX_RESULT_BYTES,
         timeout_ms,
+        row: manifest.sample_row(),
         ..Request::default()
     };
     let reply = process.request(&request);

@@ -276,6 +276,15 @@ fn find(world: &mut World, job: u64) -> Result<&mut FakeJob, Status> {
 
 #[tonic::async_trait]
 impl Jobs for Service {
+    /// This server is of a build before bulk jobs.
+    async fn quote(&self, _: Request<QuoteRequest>) -> Answer<QuoteReply> {
+        Err(tonic::Status::unimplemented("quote"))
+    }
+
+    async fn resume(&self, _: Request<ResumeRequest>) -> Answer<JobReply> {
+        Err(tonic::Status::unimplemented("resume"))
+    }
+
     async fn open(&self, request: Request<OpenRequest>) -> Answer<OpenReply> {
         self.serve("open", request, |world, open| {
             let key = open.idempotency_key.to_vec();

@@ -7,21 +7,19 @@ from __future__ import annotations
 
 import datetime
 import hashlib
-import math
 import os
 import time
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal, Self
 
 import httpx
 
-from . import types
-from .transport import path, request
-
-# The longest that a server holds a call.
-WAIT_SECONDS_MAX = 60
+from . import jobs, types
+from .jobs import Job
+from .tasks import Source
+from .transport import WAIT_SECONDS_MAX, path, request
 
 Verdict = Literal["done", "not-possible", "wrong", "yes", "no"]
 Label = Literal["product", "not-in-catalogue", "not-a-pack", "not-here", "other-category"]
@@ -45,6 +43,8 @@ class Client:
         self._http = httpx.Client(base_url=url, **options)
         self._http.headers["Authorization"] = f"Bearer {token}"
         self._patience = patience
+        # Only a cluster on this machine can read its files.
+        self.is_local = self._http.base_url.host in ("localhost", "127.0.0.1", "::1")
 
     def __enter__(self) -> Self:
         return self
@@ -84,14 +84,27 @@ class Client:
         """The stores without a finished visit on these days, by default in this month."""
         return self.pages(path("unvisited-stores"), "stores", {"from": first, "to": last, "rep": rep})
 
-    def submit(self, recogniser: str, photos: Iterable[str], *, key: str | None = None, **job: Any) -> Job:
-        """Submits up to 2 000 URLs. `job` has further fields of `types.NewJob`, such as `parameters`.
+    def submit(
+        self,
+        recogniser: str,
+        photos: Source,
+        *,
+        key: str | None = None,
+        skip_done: bool = False,
+        upload_to: str | None = None,
+        **job: Any,
+    ) -> Job:
+        """Submits one job with a task for each URL, local file or row. `photos` may also be a folder or an S3 prefix.
 
-        With a `key` of your own, a program that is run again gets the same job.
+        `job` has further fields of `types.NewJob`, such as `parameters`, `to` and `max_usd`. With a `key` of your own,
+        a program that is run again gets the same job. `skip_done` leaves out what has a result at `to`, and raises
+        `NothingLeft` if that is all. For a cluster on other machines, local files go below the S3 prefix `upload_to`.
         """
-        body = {"recogniser": recogniser, "photos": list(photos), **job}
-        made = self.call("POST", path("jobs"), json=body, headers={"Idempotency-Key": key} if key else {})
-        return Job(self, made["id"])
+        return jobs.submit(self, {"recogniser": recogniser, **job}, photos, key, skip_done, upload_to)
+
+    def quote(self, recogniser: str, photos: Source, *, skip_done: bool = False, **job: Any) -> types.Quote:
+        """Says what `submit` would cost, and when the job would end."""
+        return jobs.quote(self, {"recogniser": recogniser, **job}, photos, skip_done)
 
     def pages(self, url: str, items: str, params: dict[str, Any]) -> Iterator[Any]:
         """The `items` of all pages of any list of the API."""
@@ -111,37 +124,6 @@ class Client:
         """The next page of reports that are new or have changed. Store its `cursor`, and pass it the next time."""
         page: types.FeedPage = self.call("GET", path("reports"), params={"cursor": cursor})
         return page
-
-
-class Job:
-    """Photos for one recogniser. `Job(client, id)` refers to one that exists."""
-
-    def __init__(self, client: Client, id: str | int) -> None:
-        self.client, self.id = client, str(id)
-
-    def wait(self, *, timeout: float | None = None) -> types.Job:
-        """Waits until the job has ended, and returns it. Raises `TimeoutError` after `timeout` seconds."""
-        end = time.monotonic() + (math.inf if timeout is None else timeout)
-        while True:
-            wait = round(min(max(end - time.monotonic(), 0), WAIT_SECONDS_MAX))
-            job: types.Job = self.client.call("GET", path("jobs", self.id), headers={"Prefer": f"wait={wait}"})
-            if job["state"] in ("done", "cancelled"):
-                return job
-            if wait == 0:
-                raise TimeoutError(f"job {self.id} has not ended: {job.get('waiting_for') or job['state']}")
-
-    def results(self, *, timeout: float | None = None) -> Iterator[types.TaskResult]:
-        """Waits like `wait`, and then gives the result of each photo in order, also of those that have failed."""
-        self.wait(timeout=timeout)
-        return self.client.pages(path("jobs", self.id, "results"), "results", {})
-
-    def answer(self, task: int) -> bytes:
-        """The large or binary answer for a photo, whose `output` has `answer_file`."""
-        return self.client.download(path("jobs", self.id, "tasks", str(task), "answer"))
-
-    def cancel(self) -> None:
-        """Cancels the photos that have not ended."""
-        self.client.call("POST", path("jobs", self.id, "cancel"))
 
 
 class Visit:

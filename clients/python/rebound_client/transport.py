@@ -13,6 +13,8 @@ import httpx
 # Statuses with which a server, or a proxy before it, says "not now". 429 counts only with `Retry-After`.
 TEMPORARY = {408, 502, 503, 504}
 PAUSE_SECONDS_MAX = 5.0
+# The longest that a server holds a call.
+WAIT_SECONDS_MAX = 60
 
 
 class Problem(Exception):

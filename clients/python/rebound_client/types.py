@@ -56,6 +56,20 @@ class ChosenRecogniser(TypedDict):
     recogniser: str
 
 
+ColumnKind: TypeAlias = Literal[
+    'text',
+    'boolean',
+    'integer',
+    'unsigned',
+    'float',
+    'json',
+    'date',
+    'local_time',
+    'timestamp',
+    'bytes',
+]
+
+
 class CorrectionAuthor(TypedDict):
     """
     Somebody who has made corrections.
@@ -72,6 +86,18 @@ class CorrectionUndone(TypedDict):
     """
 
     revised: bool
+
+
+class DestinationView(TypedDict):
+    """
+    How far a job's results are at its destination.
+    """
+
+    complete: bool
+    error: NotRequired[str | None]
+    parts: int
+    rows: int
+    uri: str
 
 
 class FeedEntry(TypedDict):
@@ -99,6 +125,9 @@ FileBytes: TypeAlias = bytes
 
 class Forgetting(TypedDict):
     unlisted: NotRequired[bool | None]
+
+
+Hurry: TypeAlias = Literal['soon', 'cheap']
 
 
 class ImportColumn(TypedDict):
@@ -204,6 +233,7 @@ class Job(TypedDict):
 
     cancelled: int
     deadline_at: NotRequired[str | None]
+    destination: NotRequired[DestinationView | None]
     ended_at: NotRequired[str | None]
     environment: str
     expected_done_at: NotRequired[str | None]
@@ -211,6 +241,7 @@ class Job(TypedDict):
     id: str
     labels: dict[str, str]
     late: int
+    max_usd: NotRequired[float | None]
     name: str
     opened_at: NotRequired[str | None]
     parameters: NotRequired[Any]
@@ -219,6 +250,7 @@ class Job(TypedDict):
     recogniser: str
     running: int
     state: str
+    stopped_at_limit: bool
     succeeded: int
     usd: float
     waiting: int
@@ -548,6 +580,18 @@ class MapWorker(TypedDict):
     usd: NotRequired[float | None]
 
 
+class MoreTasks(TypedDict):
+    """
+    Further tasks of a job that has stated its `total`.
+    """
+
+    is_last: NotRequired[bool]
+    offset: int
+    photos: NotRequired[list[str]]
+    rows: NotRequired[list[dict[str, Any]]]
+    shared_files: NotRequired[bool]
+
+
 class NamedPack(TypedDict):
     """
     A pack that has a name.
@@ -596,22 +640,6 @@ class NewBan(TypedDict):
 
 class NewFreeze(TypedDict):
     why: str
-
-
-class NewJob(TypedDict):
-    """
-    A job to run.
-    """
-
-    deadline_seconds: NotRequired[int | None]
-    labels: NotRequired[dict[str, str]]
-    max_attempts: NotRequired[int | None]
-    name: NotRequired[str]
-    parameters: NotRequired[dict[str, Any]]
-    photos: list[str]
-    priority: NotRequired[int | None]
-    recogniser: str
-    region: NotRequired[str]
 
 
 class NewLink(TypedDict):
@@ -710,6 +738,17 @@ class PictureProblem(TypedDict):
     sku: str
 
 
+class PlanView(TypedDict):
+    """
+    One way to run a job.
+    """
+
+    done_at: NotRequired[str | None]
+    machines: int
+    too_late: bool
+    usd: float
+
+
 class Problem(TypedDict):
     """
     Why a request failed (RFC 9457).
@@ -772,6 +811,18 @@ class ProviderAnswer(TypedDict):
     attempt: str
     code: str
     state: str
+
+
+class QuoteView(TypedDict):
+    """
+    What the buying policy would do for a job, if the cluster had no other work.
+    """
+
+    as_asked: NotRequired[PlanView | None]
+    cheap: NotRequired[PlanView | None]
+    note: str
+    soon: NotRequired[PlanView | None]
+    speed: str
 
 
 class RecogniserChoices(TypedDict):
@@ -917,6 +968,16 @@ class ReportWarning(TypedDict):
     text: str
 
 
+class Resumption(TypedDict):
+    """
+    What changes for a job that goes on.
+    """
+
+    deadline_seconds: NotRequired[int | None]
+    max_usd: NotRequired[float | None]
+    recogniser: NotRequired[str | None]
+
+
 class Retention(TypedDict):
     """
     The uploaded photos of an environment.
@@ -978,6 +1039,16 @@ ReviewSubject: TypeAlias = Literal['facing', 'finding']
 ReviewVerdict: TypeAlias = Literal[
     'product', 'brand', 'not-in-catalogue', 'not-a-pack', 'absent', 'cannot-tell'
 ]
+
+
+class RunningLog(TypedDict):
+    """
+    The last 64 KiB that an attempt has printed.
+    """
+
+    attempt: str
+    start: int
+    text: str
 
 
 class Session(TypedDict):
@@ -1055,6 +1126,7 @@ class TaskResult(TypedDict):
     message: NotRequired[str | None]
     outcome: str
     output: NotRequired[Any]
+    row: NotRequired[Any]
     started_at: NotRequired[str | None]
     task: int
     url: str
@@ -1246,6 +1318,15 @@ class CatalogueList(TypedDict):
     catalogues: list[CatalogueRevision]
 
 
+class Column(TypedDict):
+    """
+    A column of a job's rows.
+    """
+
+    kind: ColumnKind
+    name: str
+
+
 class CompanySignIn(TypedDict):
     error: NotRequired[str | None]
     provider: NotRequired[Provider | None]
@@ -1414,6 +1495,31 @@ class NewCorrection(TypedDict):
     sku: NotRequired[str | None]
 
 
+class NewJob(TypedDict):
+    """
+    A job to run.
+    """
+
+    columns: NotRequired[list[Column]]
+    deadline_seconds: NotRequired[int | None]
+    hurry: NotRequired[Hurry | None]
+    labels: NotRequired[dict[str, str]]
+    max_attempts: NotRequired[int | None]
+    max_usd: NotRequired[float | None]
+    name: NotRequired[str]
+    parameters: NotRequired[dict[str, Any]]
+    photo_timeout_seconds: NotRequired[int | None]
+    photos: NotRequired[list[str]]
+    priority: NotRequired[int | None]
+    recogniser: str
+    region: NotRequired[str]
+    row_bytes: NotRequired[int | None]
+    rows: NotRequired[list[dict[str, Any]]]
+    shared_files: NotRequired[bool]
+    to: NotRequired[str | None]
+    total: NotRequired[int | None]
+
+
 class PackGroup(TypedDict):
     """
     Unknown or doubtful packs that look alike.
@@ -1472,6 +1578,15 @@ class Person(TypedDict):
 class PersonPage(TypedDict):
     next: NotRequired[str | None]
     people: list[Person]
+
+
+class Quote(QuoteView):
+    """
+    What a job may have, and what it would cost.
+    """
+
+    inputs: NotRequired[list[str] | None]
+    writers: list[str]
 
 
 class AssortmentItem(TypedDict):
@@ -1864,6 +1979,7 @@ class Task(TypedDict):
     attempts: list[TaskAttempt]
     logs: list[str]
     result: NotRequired[TaskResult | None]
+    running_log: NotRequired[RunningLog | None]
     state: str
     task: int
     url: str

@@ -87,7 +87,7 @@ pub use rebound_tls::{
 pub use results::Results;
 pub use route::Addresses;
 use route::Route;
-pub use submit::{Submission, Submitted, random_key, random_trace_id, submit};
+pub use submit::{Submission, Submitted, random_key, random_trace_id, submit, submit_with};
 pub use token::Token;
 pub use uri::file_uri;
 

@@ -123,7 +123,7 @@ impl Client {
 }
 
 /// An empty answer from a server that is too old for the call.
-fn or_default<A: Default>(answer: Result<Response<A>, Status>) -> Result<Response<A>, Status> {
+pub(crate) fn or_default<A: Default>(answer: Result<Response<A>, Status>) -> Result<Response<A>, Status> {
     match answer {
         Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(A::default())),
         answer => answer,

@@ -272,7 +272,11 @@ impl LocalCloud {
             ("--up-us", up.to_string()),
             ("--log", "warn".to_owned()),
         ];
-        let mut args = vec!["run".to_owned()];
+        let mut args = Vec::from_iter(
+            ["run".to_owned()]
+                .into_iter()
+                .chain(crate::local::allow_buckets()),
+        );
         args.extend(
             flags
                 .into_iter()

@@ -553,7 +553,7 @@ fn agents(layout: &Layout, dir: &Path, members: &[MemberConfig]) -> Vec<Agent> {
             flags.extend(["--recognisers".into(), dir.display().to_string()]);
             flags.extend(["--recogniser".into(), recogniser.clone()]);
         }
-        flags.extend(layout.agent_flags.iter().cloned());
+        flags.extend(layout.agent_flags.iter().cloned().chain(super::allow_buckets()));
         Agent {
             name,
             args: flags,

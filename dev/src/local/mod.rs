@@ -114,3 +114,10 @@ impl DataDir {
         }
     }
 }
+
+/// The flag that lets a worker on the user's own machine read all her buckets, unless she has chosen its URLs.
+pub(crate) fn allow_buckets() -> Option<String> {
+    std::env::var_os("REBOUND_ALLOW_URL")
+        .is_none()
+        .then(|| "--allow-url=s3://*/".to_owned())
+}

@@ -48,6 +48,7 @@ impl Process {
             job: Default::default(),
             parameters: String::new(),
             task: Default::default(),
+            row: String::new(),
         };
         let ended = || {
             Failure::failed(format!(

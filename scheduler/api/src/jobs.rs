@@ -7,6 +7,7 @@ use rebound_proto::v1;
 use serde::Serialize;
 use serde_json::Value;
 
+pub use crate::answers::output_value;
 use crate::text::{hex_opt, text_opt, time_opt};
 
 /// What the command line and the HTTP API say alike about a job.
@@ -34,6 +35,24 @@ pub struct JobSummary {
     pub deadline_at: Option<String>,
     pub expected_done_at: Option<String>,
     pub ended_at: Option<String>,
+    /// The job stops when its cost reaches this many US dollars.
+    pub max_usd: Option<f64>,
+    /// True if it is cancelled for that reason.
+    pub stopped_at_limit: bool,
+    /// Where the cluster writes the results, and how far it is.
+    pub destination: Option<DestinationView>,
+}
+
+/// How far a job's results are at its destination.
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
+pub struct DestinationView {
+    pub uri: String,
+    pub rows: u64,
+    pub parts: u32,
+    /// True if the job has ended, and all its results are there.
+    pub complete: bool,
+    /// Why the last write has failed. The cluster keeps trying.
+    pub error: Option<String>,
 }
 
 /// A job as the command line shows it.
@@ -95,6 +114,7 @@ impl From<v1::Job> for JobView {
             _ => state,
         };
         let spec = job.spec.unwrap_or_default();
+        let bulk = spec.bulk.unwrap_or_default();
         Self {
             job: job.id,
             summary: JobSummary {
@@ -119,6 +139,15 @@ impl From<v1::Job> for JobView {
                 deadline_at: time_opt(job.deadline_us),
                 expected_done_at: job.outlook.and_then(|outlook| time_opt(outlook.expected_done_us)),
                 ended_at: time_opt(job.ended_us),
+                max_usd: (bulk.max_micro_usd > 0).then(|| MicroUsd(bulk.max_micro_usd).dollars()),
+                stopped_at_limit: job.stopped_at_limit,
+                destination: job.delivery.map(|delivery| DestinationView {
+                    uri: bulk.destination,
+                    rows: delivery.rows,
+                    parts: delivery.parts,
+                    complete: delivery.complete,
+                    error: text_opt(delivery.error),
+                }),
             },
             actor: job.actor,
             state,
@@ -153,11 +182,14 @@ pub struct ResultView {
     pub job: u64,
     pub task: u64,
     pub uri: String,
+    /// The task's row, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub row: Option<Value>,
     pub outcome: &'static str,
     pub cause: Option<&'static str>,
     /// The error message, if the photo failed.
     pub message: Option<String>,
-    /// The recogniser's output: JSON objects and arrays as JSON, anything else as text.
+    /// The recogniser's answer, with its JSON type.
     pub output: Option<Value>,
     /// The first eight hex digits of the digest of the recogniser that made it, if that is known.
     pub version: Option<String>,
@@ -189,6 +221,7 @@ impl ResultView {
             message: (!succeeded).then(text),
             output: succeeded.then(|| output_value(&result.output)),
             uri: result.uri,
+            row: serde_json::from_str(&result.row).ok(),
             version: text_opt(result.version),
             given: result.given,
             worker: result.worker,
@@ -206,6 +239,8 @@ pub struct TaskView {
     pub job: u64,
     pub task: u64,
     pub uri: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub row: Option<Value>,
     pub state: String,
     pub given: Option<u64>,
     pub worker: Option<u64>,
@@ -281,6 +316,7 @@ impl From<v1::TaskReply> for TaskView {
             job: task.job,
             task: task.task,
             uri: task.uri,
+            row: serde_json::from_str(&task.row).ok(),
             state: task.state,
             given: (task.given != 0).then_some(task.given),
             worker: (task.worker != 0).then_some(task.worker),
@@ -375,29 +411,9 @@ pub fn cause(cause: v1::Cause) -> Option<&'static str> {
     })
 }
 
-/// Converts a recogniser's output for display: a JSON object or array stays JSON, anything else becomes text. So a
-/// digest that happens to have only digits does not become a number.
-pub fn output_value(output: &[u8]) -> Value {
-    match serde_json::from_slice(output) {
-        Ok(value @ (Value::Object(_) | Value::Array(_))) => value,
-        _ => Value::String(String::from_utf8_lossy(output).into_owned()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn outputs_are_shown_as_what_they_are() {
-        assert_eq!(
-            output_value(br#"{"kind":"labels"}"#),
-            serde_json::json!({"kind": "labels"})
-        );
-        let digits = "1".repeat(64);
-        assert_eq!(output_value(digits.as_bytes()), Value::String(digits));
-        assert_eq!(output_value(b"\xff"), Value::String("\u{fffd}".into()));
-    }
 
     #[test]
     fn a_closed_job_waits_or_runs() {

@@ -5,6 +5,7 @@
 //! new ones, but do not rename or remove any. [`sentences`] has the explanations that doors share.
 
 pub mod access;
+pub mod answers;
 pub mod audit;
 pub mod bill;
 mod clean;
@@ -19,6 +20,7 @@ pub mod jobs;
 pub mod map;
 pub mod policy;
 pub mod pools;
+pub mod quotes;
 pub mod recognisers;
 pub mod rolls;
 pub mod sentences;

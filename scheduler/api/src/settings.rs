@@ -71,6 +71,8 @@ pub struct EnvironmentView {
     pub deleted: u64,
     /// The places of the environment's photos.
     pub photos: Vec<String>,
+    /// Below these places, its jobs may write their results.
+    pub results: Vec<String>,
     /// The recogniser of visits that name none; empty from older servers.
     pub recogniser: String,
     /// The priority of visits' photos; `None` from older servers.
@@ -97,6 +99,7 @@ impl From<Environment> for EnvironmentView {
             cancelled: one.cancelled,
             deleted: one.deleted,
             photos: one.photos,
+            results: one.results,
             recogniser: one.recogniser,
             visit_priority: one.visit_priority,
             visit_deadline_ms: one.visit_deadline_us.filter(|us| *us > 0).map(|us| us / 1_000),

@@ -62,6 +62,15 @@ impl Access {
         address.map_or_else(Access::default, Access::local)
     }
 
+    /// Access to the S3 server that the usual variables of AWS's programs name, if they name one.
+    pub fn named_s3() -> Option<Access> {
+        let mut named = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
+            .into_iter()
+            .flat_map(std::env::var);
+        let endpoint = Some(named.find(|url| !url.is_empty())?);
+        Some(Access { endpoint, keys: None })
+    }
+
     /// Access to a local stand-in for Amazon, which does not check keys.
     pub fn local(address: SocketAddr) -> Access {
         Access {

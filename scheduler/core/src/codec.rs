@@ -15,7 +15,8 @@ pub mod settings;
 use rebound_proto::v1;
 
 use crate::event::Cause;
-use crate::types::{Arch, Market, Platform, Pool, Resources};
+use crate::limits::{INPUT_ENDINGS_MAX, NAME_BYTES_MAX};
+use crate::types::{Arch, Inputs, Market, Platform, Pool, Resources};
 use crate::version::{Build, FIRST, Versions};
 
 fn platform_in(wire: v1::Platform) -> Platform {
@@ -28,6 +29,7 @@ fn platform_in(wire: v1::Platform) -> Platform {
         arch,
         sandbox: wire.sandbox,
         disk_mib: wire.disk_mib,
+        bulk: wire.bulk,
     }
 }
 
@@ -41,7 +43,22 @@ fn platform_out(own: Platform) -> v1::Platform {
         arch: arch.into(),
         sandbox: own.sandbox,
         disk_mib: own.disk_mib,
+        bulk: own.bulk,
     }
+}
+
+/// Keeps as many endings as the cluster stores, and none that is longer than a name.
+fn inputs_in(wire: Option<&v1::Inputs>) -> Inputs {
+    let short = wire?
+        .endings
+        .iter()
+        .filter(|ending| ending.len() <= NAME_BYTES_MAX);
+    Some(short.take(INPUT_ENDINGS_MAX).cloned().collect())
+}
+
+/// The protobuf message of what a recogniser takes.
+pub fn inputs_out(own: &Inputs) -> Option<v1::Inputs> {
+    own.clone().map(|endings| v1::Inputs { endings })
 }
 
 /// Converts a machine's or a photo's resources from their protobuf message. A missing message stands for no resources.

@@ -15,6 +15,8 @@ use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::{Setting, Settings};
 use crate::state::fleet::buying::Settled;
 use crate::state::fleet::observations::MachineObservation;
+use crate::state::work::bulk::{BulkStep, BulkTerms};
+use crate::state::work::resume::ResumeJob;
 use crate::state::work::uploads::{NewPhoto, UploadCommand};
 use crate::state::work::visits::VisitCommand;
 use crate::types::{
@@ -269,6 +271,10 @@ pub enum Command {
     },
     /// Records how much memory a recogniser turns out to need.
     SetMemory(crate::state::SetMemory),
+    /// Lets a cancelled job go on.
+    ResumeJob(Box<ResumeJob>),
+    /// Stops a bulk job at its limit, or records a step of writing its results.
+    Bulk { job: JobId, step: BulkStep },
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -346,7 +352,14 @@ impl Command {
         /// Allowance in bytes for all fields that are not counted below.
         const HEAD: usize = 128;
         HEAD + match self {
-            Command::Open(open) => open.photos.packed().len() + open.key.len() + open.spec.parameters.len(),
+            Command::Open(open) => {
+                let bulk = open.bulk.as_ref().map_or(0, |bulk| bulk.bytes());
+                open.photos.packed().len() + open.key.len() + open.spec.parameters.len() + bulk
+            }
+            Command::Bulk {
+                step: BulkStep::BeginPart { tasks, .. },
+                ..
+            } => tasks.len() * 10,
             Command::Append { photos, .. } => photos.packed().len(),
             Command::RecordResults { results, .. } => results.iter().map(|report| report.bytes() + 32).sum(),
             Command::ApplyPlan(plan) => (plan.assign.len() + plan.reassign.len()) * 32,
@@ -408,6 +421,7 @@ impl Command {
             Command::Person { .. } => version::PEOPLE,
             Command::Health(_) => version::HEALTH,
             Command::SetMemory(_) => version::BLAME,
+            Command::ResumeJob(_) | Command::Bulk { .. } => version::BULK,
             Command::Recogniser(_) => version::PUSH,
             Command::Roll(command) if command.revokes() => version::HEALTH,
             Command::Roll(_) => version::ROLLS,
@@ -462,6 +476,12 @@ pub struct SetQuota {
     /// See [`VisitTerms::deadline`].
     #[serde(with = "Added::<15, 32>")]
     pub visit_deadline: Option<u64>,
+    /// Places below which the environment's jobs may have their destination from now on.
+    #[serde(with = "Added::<19, 8>")]
+    pub add_results: Vec<String>,
+    /// Such places that the environment loses.
+    #[serde(with = "Added::<19, 9>")]
+    pub remove_results: Vec<String>,
 }
 
 impl SetQuota {
@@ -496,6 +516,9 @@ pub struct Open {
     /// What the job takes from its environment's [`VisitTerms`].
     #[serde(with = "Added::<15, 30>")]
     pub inherit: Inherit,
+    /// Set for a bulk job.
+    #[serde(with = "Added::<19, 10>")]
+    pub bulk: Option<Box<BulkTerms>>,
 }
 
 /// Attempts of consecutive tasks that ended in the same way, reported together.

@@ -143,6 +143,12 @@ pub enum Fact {
     JobDone { succeeded: u64, failed: u64 },
     /// The job was cancelled; `unended` of its tasks had not ended.
     JobCancelled { unended: u64 },
+    /// A cancelled job goes on with its `unended` tasks.
+    JobResumed { unended: u64 },
+    /// A part with so many results is at the job's destination.
+    PartWritten { rows: u64 },
+    /// The job has ended, and all its results are at its destination.
+    JobDelivered,
     /// Consecutive tasks were given to a worker together.
     RunAssigned {
         worker: WorkerId,

@@ -7,6 +7,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod calls;
+pub(crate) mod cost_limits;
 pub(crate) mod dry_run;
 pub(crate) mod health;
 pub(crate) mod load;
@@ -50,6 +51,7 @@ pub use health::crawls::{Awaited, Underway};
 pub use health::failed_photos::FailedPhotos;
 pub use health::servers::{Outlet, SelfTest};
 pub use observe::fleet::fleet;
+pub use observe::quoted::SpeedBasis;
 pub use observe::tails::Cursors;
 pub use observe::{ObserveFor, WorkerInfo, observe};
 pub use outlook::Outlook;
@@ -179,6 +181,8 @@ pub struct Leader {
     pub look_back: bool,
     /// Workers whose `WorkerLost` is proposed and not applied yet.
     pub losing: BTreeSet<WorkerId>,
+    /// The recognisers of the last quotes, newest first, each with its resources. The market must price them too.
+    pub quoted: Vec<(String, crate::types::Resources)>,
     /// What does not work.
     pub(crate) health: Health,
     /// How attempts have ended lately, for monitoring.
@@ -294,6 +298,7 @@ impl Leader {
             dry_run: DryRunLog::default(),
             is_scaling: false,
             load: Default::default(),
+            quoted: Default::default(),
         }
     }
 

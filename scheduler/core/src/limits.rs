@@ -6,7 +6,7 @@
 
 pub use rebound_proto::limits::{
     APPEND_BYTES_MAX, APPEND_PHOTOS_MAX, DOCUMENT_PART_BYTES_MAX, FRAME_BYTES, FRAME_BYTES_MAX, LIST_MAX,
-    PEER_MESSAGE_BYTES_MAX, RESULT_BYTES_MAX, RESULTS_PAGE_MAX, URI_BYTES_MAX,
+    PEER_MESSAGE_BYTES_MAX, RESULT_BYTES_MAX, RESULTS_PAGE_MAX, ROW_BYTES_MAX, URI_BYTES_MAX,
 };
 
 use crate::types::{MILLISECOND, SECOND};
@@ -77,6 +77,16 @@ pub const KEYS_PER_ENVIRONMENT_MAX: u64 = 1_000_000;
 pub const TASKS_PER_JOB_MAX: u64 = 100_000;
 /// Maximum number of appends to one job: enough for 100 000 photos with URIs of the greatest length.
 pub const APPENDS_PER_JOB_MAX: u32 = 1_024;
+/// Maximum number of tasks in a bulk job that states its total.
+pub const BULK_TASKS_MAX: u64 = 20_000_000;
+/// Maximum number of appends to such a job: enough for [`OPEN_BYTES_MAX`].
+pub const BULK_APPENDS_MAX: u32 = 32_768;
+/// Maximum number of ranges of tasks in one part of a job's results.
+pub const PART_RANGES_MAX: usize = 8_192;
+/// Maximum number of places below which one environment's jobs may have their destination.
+pub const RESULT_PLACES_MAX: usize = 100;
+/// Maximum number of endings of files that a recogniser names.
+pub const INPUT_ENDINGS_MAX: usize = 64;
 /// Longest log entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 1024 * 1024;
 /// Longest result that workers may send while the cluster runs at a version below 5, in bytes. Older builds accept no
@@ -101,7 +111,7 @@ pub const VISIT_DEADLINE: u64 = 5 * 60 * SECOND;
 /// Maximum number of attempts at one photo that a job's spec may ask for.
 pub const ATTEMPTS_MAX: u32 = 10;
 /// Longest time limit of one photo, in µs.
-pub const PHOTO_TIMEOUT_MAX: u64 = 3600 * SECOND;
+pub const PHOTO_TIMEOUT_MAX: u64 = rebound_proto::limits::TASK_TIMEOUT_MAX;
 /// Furthest that a deadline may lie in the future, in µs.
 pub const DEADLINE_MAX: u64 = 366 * 24 * 3600 * SECOND;
 

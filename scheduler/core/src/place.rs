@@ -153,6 +153,36 @@ impl Place {
     }
 }
 
+/// Reads where results may be written, and ends it with `/`. It has only one spelling, so places compare as text.
+///
+/// # Errors
+///
+/// What is wrong with the text.
+pub fn destination(text: &str) -> Result<String, String> {
+    let path = match (text.strip_prefix("s3://"), text.strip_prefix("file:///")) {
+        (Some(path), _) => path.to_owned(),
+        (_, Some(path)) => decoded(path),
+        _ => {
+            return Err(
+                "must be a prefix such as s3://data/results/, or a folder such as file:///data/results/"
+                    .to_owned(),
+            );
+        }
+    };
+    let is_odd = |segment: &str| matches!(segment, "" | "." | "..") || segment.contains(['*', '?']);
+    if path.strip_suffix('/').unwrap_or(&path).split('/').any(is_odd) {
+        return Err(
+            "must name a bucket or folder, and have no `//`, `.`, `..`, `*` or `?` in its path".to_owned(),
+        );
+    }
+    if text.len() >= PLACE_BYTES_MAX || path.contains(char::is_control) {
+        return Err(format!(
+            "must have fewer than {PLACE_BYTES_MAX} bytes, and no control characters"
+        ));
+    }
+    Ok(format!("{}/", text.strip_suffix('/').unwrap_or(text)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -218,6 +248,17 @@ mod tests {
             "https://img.example/south/%252e%252e/north/1.jpg",
         ] {
             assert!(Location::of(uri).is_some_and(|one| one.climbs), "{uri}");
+        }
+    }
+
+    #[test]
+    fn a_destination_has_one_spelling_and_cannot_climb() {
+        for text in ["s3://data/out", "s3://data/out/"] {
+            assert_eq!(destination(text).as_deref(), Ok("s3://data/out/"));
+        }
+        assert_eq!(destination("file:///a%20b").as_deref(), Ok("file:///a%20b/"));
+        for text in "out s3:// file:/// s3://data//out s3://data/*.parquet file:///a/%2e%2e/b file:///a/..%2fb https://a/b".split(' ') {
+            assert!(destination(text).is_err(), "{text}");
         }
     }
 

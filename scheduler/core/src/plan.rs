@@ -6,7 +6,7 @@ pub use crate::command::{
     ReleaseGrounds, Scale, Shortage, ShortageCause, Sizing, Start, StopSpare,
 };
 pub use by_pool::ByPool;
-pub use capacity::{Uncapped, capacity, finished, within_caps};
+pub use capacity::{Estimate, NoEstimate, Uncapped, capacity, estimate, finished, within_caps};
 pub use fleet::{Expected, Fleet, Locality, Need, Unit, Urgency};
 pub use market::{Basis, Family, Home, Learning, MarketView, PRICES_KNOWN, Quote, Speed};
 pub use observation::Observation;

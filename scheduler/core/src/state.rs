@@ -70,11 +70,13 @@ pub use fleet::machines::{EndReason, Machine, Spare, Termination};
 pub use fleet::observations::MachineObservation;
 pub use fleet::ready::StartupTime;
 pub use fleet::spend::hour_of;
+pub use work::bulk;
 pub use work::documents::{self, Document};
 pub use work::jobs::{Job, Phase};
 pub use work::memory::{LearntMemory, SetMemory};
 pub use work::past;
 pub use work::recognisers;
+pub use work::resume::ResumeJob;
 pub use work::runs::{Run, RunKey};
 pub use work::uploads;
 pub use work::visits;
@@ -150,6 +152,8 @@ pub struct State {
     pub keys: Keys,
     /// Jobs and their tasks' outcomes.
     pub jobs: Jobs,
+    /// What bulk jobs have beside their record.
+    pub bulk: bulk::BulkJobs,
     /// Which worker holds which tasks.
     pub runs: Runs,
     /// Tasks that went from a worker back to the queue, or to another worker.
@@ -255,6 +259,7 @@ impl State {
             specs: Specs::new(number::SPECS),
             keys: Keys::new(number::KEYS),
             jobs: Jobs::new(number::JOBS, number::PAGES, number::APPENDS),
+            bulk: bulk::BulkJobs::new(number::BULK),
             runs: Runs::new(number::RUNS),
             retries: Retries::new(number::RETRIES),
             workers: Workers::new(number::WORKERS),
@@ -385,6 +390,8 @@ impl State {
             Command::Close { job, total, partial } => self.close(context, *job, *total, *partial),
             Command::CloseExpired { job } => self.close_expired(context, *job),
             Command::Cancel { job } => self.cancel(context, *job),
+            Command::ResumeJob(resume) => self.resume_job(context, resume),
+            Command::Bulk { job, step } => self.bulk_step(context, *job, step),
             Command::WorkerJoined(join) => self.worker_joined(context, join),
             Command::WorkerLost { worker } => self.worker_lost(context, *worker),
             Command::WorkerDrain { worker } => self.worker_drain(context, *worker),

@@ -271,7 +271,13 @@ pub struct Recogniser {
     /// How many photos one process takes at a time; 0 means 1.
     #[serde(with = "Added::<16, 2>")]
     pub concurrency: u32,
+    /// What its manifest says that it takes.
+    #[serde(with = "Added::<19, 1>")]
+    pub inputs: Inputs,
 }
+
+/// The endings of the files that a recogniser takes; `None`: its manifest does not say.
+pub type Inputs = Option<Vec<String>>;
 
 /// An architecture of processors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -292,12 +298,17 @@ pub struct Platform {
     /// The free space of a worker's disk when its agent started, in MiB; 0: unknown. Always 0 for a version.
     #[serde(default, with = "Added::<17, 1>")]
     pub disk_mib: u32,
+    /// The worker knows rows, other files than photos, and tasks of over an hour. Or the version needs one of these.
+    #[serde(default, with = "Added::<19, 2>")]
+    pub bulk: bool,
 }
 
 impl Platform {
     /// True if a worker that offers this can run a version with these needs.
     pub fn serves(self, needs: Platform) -> bool {
-        (self.sandbox || !needs.sandbox) && (needs.arch.is_none() || needs.arch == self.arch)
+        (self.sandbox || !needs.sandbox)
+            && (self.bulk || !needs.bulk)
+            && (needs.arch.is_none() || needs.arch == self.arch)
     }
 }
 

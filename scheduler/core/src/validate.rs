@@ -1,7 +1,8 @@
 //! Checks what clients and workers send before it is proposed to the log, so that `apply` need not repeat most of these
 //! checks.
 
-use rebound_proto::limits::PARAMETERS_BYTES_MAX;
+use rebound_proto::input;
+use rebound_proto::limits::{COLUMNS_MAX, PARAMETERS_BYTES_MAX};
 
 use crate::command::{Command, Deadline, Join, Open, SetQuota, TaskResults};
 use crate::limits::*;
@@ -9,7 +10,10 @@ use crate::policy::BESIDE_MAX;
 use crate::policy::environment::is_region;
 use crate::records::photos::Photos;
 use crate::reply::CommandError;
+use crate::state::ResumeJob;
+use crate::state::bulk::BulkTerms;
 use crate::state::cluster::access::{Purpose, Subject};
+use crate::state::visits::{VISIT_LABEL, label};
 use crate::types::{Caller, SECOND, Time};
 
 /// Checks a request to open a job. `now`: the current time by the cluster's clock. `repeated`: the request's
@@ -56,7 +60,32 @@ pub fn open(open: &Open, now: Time, repeated: bool) -> Result<(), CommandError> 
         return Err(too_many("spec.parameters", PARAMETERS_BYTES_MAX, "bytes"));
     }
     labels(&open.labels)?;
-    photos(&open.photos)
+    if let Some(terms) = &open.bulk {
+        bulk(open, terms)?;
+    }
+    photos(&open.photos, open.spec.row_bytes)
+}
+
+fn bulk(open: &Open, terms: &BulkTerms) -> Result<(), CommandError> {
+    if open.photo.is_some() || label(&open.labels, VISIT_LABEL).is_some() {
+        return Err(invalid(
+            "spec.bulk",
+            "a visit's photos have no rows, no destination and no limit on cost",
+        ));
+    }
+    if terms.columns.len() > COLUMNS_MAX {
+        return Err(too_many("spec.columns", COLUMNS_MAX, "columns"));
+    }
+    if terms.bytes() > ROW_BYTES_MAX {
+        return Err(too_many("spec.columns", ROW_BYTES_MAX, "bytes in all names"));
+    }
+    Ok(())
+}
+
+/// Checks a request to let a job go on.
+pub fn resume(resume: &ResumeJob, now: Time) -> Result<(), CommandError> {
+    name("recogniser", &resume.recogniser, true)?;
+    deadline(resume.deadline, now, false)
 }
 
 fn deadline(deadline: Deadline, now: Time, may_have_passed: bool) -> Result<(), CommandError> {
@@ -99,8 +128,8 @@ fn labels(labels: &[(String, String)]) -> Result<(), CommandError> {
     }
 }
 
-/// Checks the photos of one append.
-pub fn photos(photos: &Photos) -> Result<(), CommandError> {
+/// Checks the photos of one append. Their rows may have `row_bytes`; with 0 they have none.
+pub fn photos(photos: &Photos, row_bytes: u32) -> Result<(), CommandError> {
     well_formed_photos(photos)?;
     if photos.len() > APPEND_PHOTOS_MAX as u64 {
         return Err(too_many(
@@ -109,8 +138,19 @@ pub fn photos(photos: &Photos) -> Result<(), CommandError> {
             "photos in one append; send the rest in further appends",
         ));
     }
-    for (at, uri) in photos.iter().enumerate() {
-        if uri.is_empty() {
+    for (at, input) in photos.iter().enumerate() {
+        let (uri, row) = if row_bytes > 0 {
+            input::split(input)
+        } else {
+            (input, "")
+        };
+        if row.len() > row_bytes as usize {
+            return Err(invalid(
+                "photos.row",
+                format!("that of task {at} is longer than {row_bytes} bytes"),
+            ));
+        }
+        if uri.is_empty() && row.is_empty() {
             return Err(invalid("photos.uri", format!("photo {at} has none")));
         }
         if uri.len() > URI_BYTES_MAX {
@@ -120,9 +160,14 @@ pub fn photos(photos: &Photos) -> Result<(), CommandError> {
             ));
         }
         if uri.chars().any(char::is_control) {
+            let hint = if input::split(uri).1.starts_with('{') {
+                ", or a row although the job has no columns"
+            } else {
+                ""
+            };
             return Err(invalid(
                 "photos.uri",
-                format!("that of photo {at} has control characters"),
+                format!("that of photo {at} has control characters{hint}"),
             ));
         }
     }

@@ -104,10 +104,13 @@ pub const VERSION_SPEEDS: u16 = 17;
 /// From this version on, failures that a photo cannot have caused use up no attempt. The state also has the steps of
 /// each attempt, the memory that recognisers turn out to need, and the retries of uploads.
 pub const BLAME: u16 = 18;
+/// From this version on, a job can have rows, a destination and a limit on its cost ([`crate::state::bulk`]), and a
+/// cancelled job can go on.
+pub const BULK: u16 = 19;
 
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 19;
+pub const NEXT: u16 = 20;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,8 +11,10 @@ use crate::state::cluster::access::{Purpose, Revocation, Role, SigningKey, Subje
 use crate::state::cluster::members::Founder;
 use crate::state::cluster::rolls::RollCommand;
 use crate::state::cluster::settings::Setting;
+use crate::state::work::bulk::BulkStep;
 use crate::state::work::jobs::Phase;
 use crate::state::work::recognisers::RecogniserCommand;
+use crate::state::work::resume::ResumeJob;
 use crate::state::work::uploads::UploadCommand;
 use crate::state::work::visits::VisitCommand;
 use crate::types::{EntryId, Index, JobId, Pool, ReplicaId, Time, TraceId, WorkerId};
@@ -197,6 +199,8 @@ requests! {
     ClosePartial { job: JobId, total: u64 } => Request::ClosePartial { job, total };
     /// Cancels a job and keeps the results that it has.
     Cancel { job: JobId } => Request::Cancel { job };
+    /// Records a step of writing a bulk job's results.
+    Deliver { job: JobId, step: BulkStep } => Request::Command(ClientCommand(Box::new(Command::Bulk { job, step })));
     /// Gives a worker no new work. `name` identifies the worker when the id is 0.
     Drain { worker: WorkerId, name: String } => Request::Drain { worker, name };
     /// Takes back a drain. `name` identifies the worker when the id is 0.
@@ -233,6 +237,9 @@ impl_write!(RollCommand, |command| Request::Command(ClientCommand(Box::new(
 impl_write!(RecogniserCommand, |command| Request::Command(ClientCommand(
     Box::new(Command::Recogniser(Box::new(command)))
 )));
+impl_write!(ResumeJob, |resume| Request::Command(ClientCommand(Box::new(
+    Command::ResumeJob(Box::new(resume))
+))));
 impl_write!(UploadCommand, |command| Request::Command(ClientCommand(
     Box::new(Command::Upload(command))
 )));

@@ -195,6 +195,7 @@ fn join(photos: u64) -> Request {
                 digest: Vec::new(),
                 concurrency: 0,
                 resources: Default::default(),
+                inputs: None,
             }],
             version: String::new(),
             up: 0,
@@ -285,7 +286,12 @@ fn costs(photos: u64) -> Costs {
         panic!("not opened")
     };
     let uri = |photo| format!("file:///shelf/{photo:0>60}.jpg");
-    let wire: Vec<_> = (0..photos).map(|photo| v1::Photo { uri: uri(photo) }).collect();
+    let wire: Vec<_> = (0..photos)
+        .map(|photo| v1::Photo {
+            uri: uri(photo),
+            row: String::new(),
+        })
+        .collect();
     let (list, packed) = calls(|| client::photos(&wire));
 
     server.kept.clear();

@@ -45,6 +45,7 @@ fn join() -> Command {
             digest: Vec::new(),
             concurrency: 0,
             resources: Default::default(),
+            inputs: None,
         }],
         version: "1".into(),
         up: 0,

@@ -320,6 +320,7 @@ impl Run {
                         digest: Vec::new(),
                         concurrency: 0,
                         resources: Default::default(),
+                        inputs: None,
                     }],
                     version: "1".into(),
                     up: 0,

@@ -322,6 +322,7 @@ fn recogniser(name: usize, digest: usize) -> Recogniser {
         digest: vec![1; digest],
         concurrency: 0,
         resources: Default::default(),
+        inputs: None,
     }
 }
 

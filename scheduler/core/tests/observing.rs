@@ -536,6 +536,7 @@ fn a_trial_buys_one_machine_of_its_architecture_and_the_photos_behind_it_buy_non
                 arch: Some(arch),
                 sandbox: true,
                 disk_mib: 0,
+                bulk: Default::default(),
             },
             ..NewVersion::default()
         };

@@ -38,6 +38,7 @@ impl Story {
             digest: vec![7; 32],
             resources: MEMORY,
             concurrency: 1,
+            inputs: None,
         };
         let joined = run.apply(Command::WorkerJoined(Box::new(Join {
             name: "laptop".into(),

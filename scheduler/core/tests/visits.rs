@@ -124,6 +124,7 @@ fn terms(stage: &mut Stage, key: &'static str, adjust: impl FnOnce(&mut v1::JobS
         spec: Some(spec),
         photos: vec![v1::Photo {
             uri: "s3://shelf/1.jpg".into(),
+            row: String::new(),
         }],
         close: true,
         ..Default::default()

@@ -280,7 +280,7 @@ fn come(bucket: &str, object: Object, reserved: &Reserved) -> Result<Part, Strin
     let not_null = |version: &String| version != "null" && !version.is_empty();
     let version = object.version.filter(not_null);
     let uri = uri(bucket, &object.key, version.as_deref(), object.etag.as_deref());
-    rebound_core::validate::photos(&[&uri].into_iter().collect()).map_err(|wrong| wrong.to_string())?;
+    rebound_core::validate::photos(&[&uri].into_iter().collect(), 0).map_err(|wrong| wrong.to_string())?;
     Ok(Part::Notice(Notice::Photo(Photo { visit, uri })))
 }
 

@@ -120,6 +120,17 @@ pub trait Host: Send + Sync {
     ) -> Result<v1::WriteReply, ApiError>;
 }
 
+/// Runs long work on another thread, and returns its result.
+pub(crate) async fn compute<T: Send + 'static>(
+    host: &dyn Host,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, NodeError> {
+    let (send, done) = tokio::sync::oneshot::channel();
+    host.compute(Box::new(move || drop(send.send(work()))));
+    done.await
+        .map_err(|_| rebound_core::reply::RequestError::Unknown.into())
+}
+
 /// How the automatic backups are doing.
 #[derive(Clone, Debug, Default)]
 pub struct BackupHealth {
@@ -133,7 +144,7 @@ pub struct BackupHealth {
     pub failures: Vec<String>,
 }
 
-/// Where this server may send reports. Errors are messages for people.
+/// Where this server may send reports and results. Errors are messages for people.
 #[async_trait]
 pub trait Receivers: Send + Sync {
     /// True if all reports are copied to a bucket, whether or not their environment has a webhook.
@@ -143,6 +154,10 @@ pub trait Receivers: Send + Sync {
     async fn copy(&self, path: &str, json: &[u8]) -> Result<(), SendError>;
     /// Like [`Receivers::copy`], but overwrites the object.
     async fn replace(&self, path: &str, content: &[u8]) -> Result<(), SendError>;
+    /// Checks that a job's destination takes files, by writing an empty one and deleting it.
+    async fn check_destination(&self, destination: &str) -> Result<(), SendError>;
+    /// Writes a whole file below a job's destination, in the place of any that has this path.
+    async fn write(&self, destination: &str, path: &str, content: Bytes) -> Result<(), SendError>;
     /// The settings of daily reports; `None` if this server makes none.
     fn daily(&self) -> Option<&DailySettings>;
     /// Publishes a message to an SNS topic.

@@ -32,8 +32,8 @@ pub const VERSIONS: &str = "_recognisers";
 pub struct FileService {
     service: Arc<Service>,
     application: Arc<dyn Application>,
-    /// The files with the answers of each environment's ended jobs.
-    answer_files: Cache<BTreeMap<u64, Vec<Digest>>>,
+    /// The files with the answers of each environment's ended jobs, by job and number of results.
+    answer_files: Cache<BTreeMap<(u64, u64), Vec<Digest>>>,
 }
 
 impl FileService {

@@ -21,6 +21,10 @@ use crate::error::ApiError;
 use crate::service::Service;
 use crate::tenant::hide_replaced;
 
+mod bulk;
+
+use bulk::quote;
+
 calls! {
     /// The calls about jobs.
     Jobs(Service);
@@ -28,6 +32,8 @@ calls! {
     "Jobs/Append", SUBMIT => append(v1::AppendRequest) -> v1::AppendReply;
     "Jobs/Close", SUBMIT => close(v1::CloseRequest) -> v1::JobReply;
     "Jobs/Cancel", SUBMIT => cancel(v1::CancelRequest) -> v1::JobReply;
+    "Jobs/Resume", SUBMIT => resume(v1::ResumeRequest) -> v1::JobReply;
+    "Jobs/Quote", SUBMIT => quote(v1::QuoteRequest) -> v1::QuoteReply;
     "Jobs/Get", READ => get(v1::GetRequest) -> v1::JobReply;
     "Jobs/Watch", READ => watch(v1::WatchRequest) -> v1::JobReply;
     "Jobs/List", READ => list(v1::ListRequest) -> v1::ListReply;
@@ -66,6 +72,7 @@ pub async fn open_job(
     }
     let local = check_local(service, call, timeout_us, &open.photos).await;
     local.inspect_err(|error| audit_place(service, call, "Jobs/Open", error))?;
+    bulk::check_open(service, call, timeout_us, &open).await?;
     // A photo with an id names the replaced one by its id.
     if open.photo.is_none() {
         hide_replaced(&mut open.labels);
@@ -98,6 +105,7 @@ pub(crate) async fn append_photos(
 ) -> Result<u64, NodeError> {
     let local = check_local(service, call, timeout_us, &append.photos).await;
     local.inspect_err(|error| audit_place(service, call, "Jobs/Append", error))?;
+    bulk::check_append(service, call, timeout_us, &append).await?;
     let appended = service.write(call, timeout_us, append).await;
     appended.inspect_err(|error| audit_place(service, call, "Jobs/Append", error))
 }
@@ -111,8 +119,9 @@ async fn check_local(
     photos: &Photos,
 ) -> Result<(), NodeError> {
     let environment = call.environment();
-    let is_free =
-        call.scope() == Scope::All || environment == DEFAULT_ENVIRONMENT || photos.iter().all(is_remote);
+    let is_free = call.scope() == Scope::All
+        || environment == DEFAULT_ENVIRONMENT
+        || photos.uris().all(|uri| uri.is_empty() || is_remote(uri));
     if is_free || service.read(call, timeout_us, IsConfined).await? {
         return Ok(());
     }
@@ -189,6 +198,23 @@ async fn cancel(
         .map_err(ApiError::after_write)
 }
 
+async fn resume(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ResumeRequest,
+) -> Result<v1::JobReply, ApiError> {
+    let (job, timeout_us) = (JobId(request.job), request.timeout_us);
+    // An admin may have taken the destination away since.
+    let known = service.read(call, timeout_us, GetJob { job, seen: 0 }).await?;
+    if let Some(bulk) = known.bulk {
+        bulk::check_destination(service, call, timeout_us, &bulk.terms.destination).await?;
+    }
+    service.write(call, timeout_us, client::resume(request)).await?;
+    job_reply(service, call, timeout_us, job, 0)
+        .await
+        .map_err(ApiError::after_write)
+}
+
 async fn get(
     service: &Service,
     call: &CallContext,
@@ -236,6 +262,12 @@ fn shown(service: &Service, call: &CallContext, view: JobView) -> v1::Job {
     reps.map(|label| &mut label.value)
         .chain([&mut job.actor])
         .for_each(|handle| people.show(handle));
+    if let (Some(delivery), Some(error)) = (&mut job.delivery, service.destinations.error(JobId(job.id))) {
+        if job.waiting + job.given == 0 && job.ended_us == 0 {
+            job.waiting_for = format!("its results cannot be written: {error}");
+        }
+        delivery.error = error;
+    }
     job
 }
 
@@ -306,6 +338,11 @@ async fn task(
     let mut reply = client::task(&view, call.uri(uri), record, attempts);
     if request.with_logs {
         reply.logs = logs.into_iter().map(client::log).collect();
+        let workers = reply.attempts_made.iter().map(|attempt| attempt.worker);
+        let workers = workers
+            .chain(reply.result.iter().map(|result| result.worker))
+            .chain([reply.worker]);
+        reply.running_log = service.running_logs.of(request.job, request.task, workers);
     }
     let attempts = reply.attempts_made.iter_mut().map(|one| &mut one.given);
     let result = reply.result.iter_mut().map(|one| &mut one.given);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join5;
+use futures_util::future::{join, join5};
 use rebound_core::command::AuditedCall;
 use rebound_core::query::{Freshness, Query};
 use rebound_core::reply::RequestError;
@@ -21,12 +21,14 @@ use crate::backend::{
 };
 use crate::context::{CallContext, Principal};
 use crate::daily::Daily;
+use crate::destinations::Destinations;
 use crate::documents::DocumentStore;
 use crate::error::ApiError;
 use crate::identity::Identities;
 use crate::inventory::Inventories;
 use crate::map::LiveMap;
 use crate::providers::Providers;
+use crate::running_logs::RunningLogs;
 use crate::webhooks::Webhooks;
 use crate::worker_logs::WorkerLogs;
 use crate::worker_starts::WorkerStarts;
@@ -47,6 +49,9 @@ pub struct Service {
     pub documents: DocumentStore,
     pub webhooks: Webhooks,
     pub daily: Daily,
+    pub destinations: Destinations,
+    /// What long attempts have printed so far.
+    pub running_logs: Arc<RunningLogs>,
     pub inventories: Inventories,
     pub worker_logs: Arc<WorkerLogs>,
     /// How long workers took to start.
@@ -85,6 +90,15 @@ impl Service {
             inventories: Inventories::new(documents.clone(), backend.files.clone(), backend.account),
             worker_logs: Arc::new(WorkerLogs::new(documents.clone(), backend.files.clone())),
             worker_starts: Arc::default(),
+            running_logs: Arc::default(),
+            destinations: Destinations {
+                node: backend.node.clone(),
+                host: backend.host.clone(),
+                files: backend.files.clone(),
+                receivers: backend.receivers.clone(),
+                documents: documents.clone(),
+                errors: Default::default(),
+            },
             node: backend.node,
             host: backend.host,
             rolling: backend.rolling,
@@ -101,17 +115,18 @@ impl Service {
     }
 
     /// Checks accounts at providers, makes the daily reports, keeps a copy of the inventory each day, stores workers' logs,
-    /// and warns of damaged documents. This server must lead. `clock_rate` is the speed of the cluster's clock.
+    /// writes results to their destinations, and warns of damaged documents. This server must lead.
+    /// `clock_rate` is the speed of the cluster's clock.
     pub async fn lead(&self, clock_rate: u64) {
         let (daily, copies, documents) = (&self.daily, &self.inventories, &self.documents);
-        join5(
+        let others = join5(
             self.accounts.lead(),
             self.worker_logs.lead(),
             daily.lead(),
             copies.lead(clock_rate),
             documents.watch_damage(),
-        )
-        .await;
+        );
+        join(others, self.destinations.lead()).await;
     }
 
     /// Takes and keeps the samples of the live map. Runs until the node has ended, which drops the sender of `leader`.
@@ -172,6 +187,14 @@ impl Service {
             return Err(RequestError::NotLeader { leader }.into());
         }
         Ok(())
+    }
+
+    /// Runs a computation of milliseconds or more on another thread.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, NodeError> {
+        crate::backend::compute(&*self.host, work).await
     }
 
     /// Takes one of [`DOWNLOADS_MAX`] permits, or refuses the call with these words.

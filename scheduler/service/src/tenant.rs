@@ -35,13 +35,13 @@ impl CallContext {
         self.position(given).max(given.min(1))
     }
 
-    /// A photo's URI as the caller may see it. Only those who may submit get its signature, which opens the photo.
-    pub(crate) fn uri(&self, uri: String) -> String {
+    /// A task's input as the caller may see it. Only those who may submit get its signature, which opens the photo.
+    pub(crate) fn uri(&self, input: String) -> String {
         if allow(SUBMIT, self).is_ok() {
-            uri
-        } else {
-            hide_signature(&uri).into_owned()
+            return input;
         }
+        let (uri, row) = rebound_proto::input::split(&input);
+        rebound_proto::input::join(&hide_signature(uri), row).into_owned()
     }
 
     /// A job as the caller may see it. For a tenant, the job's estimated end and its reason for waiting are filtered,

@@ -1,4 +1,4 @@
-//! Sends reports out of the cluster: to S3, SNS and webhooks.
+//! Sends reports and results out of the cluster: to S3, folders, SNS and webhooks.
 //!
 //! A user could point a webhook at an internal service that only the server can reach (server-side request forgery).
 //! So calls go only to URLs under the prefixes that the server's configuration allows, and redirects are not followed.
@@ -15,6 +15,8 @@ use reqwest::{Client, NoProxy, StatusCode, Url, redirect};
 
 use crate::config::{Config, parse_bucket};
 
+mod destination;
+
 /// Time limit for a receiver's answer. Standard Webhooks advises 15 to 30 s.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest part of a receiver's answer that is shown, in bytes.
@@ -28,6 +30,8 @@ pub struct ReportReceivers {
     /// Bucket and prefix for copies of all reports.
     bucket: Option<(String, String)>,
     buckets: Buckets,
+    /// For the destinations of jobs.
+    destinations: Buckets,
     cluster: String,
     access: Access,
     daily: Option<DailySettings>,
@@ -46,6 +50,7 @@ impl ReportReceivers {
             allowed,
             bucket: config.reports.copy_to.as_deref().and_then(parse_bucket),
             buckets: Buckets::new(config.cloud.home(), access.clone()),
+            destinations: Buckets::new(config.cloud.home(), Access::named_s3().unwrap_or(access.clone())),
             cluster: cluster.to_owned(),
             access,
             daily: config.daily_settings(),
@@ -134,6 +139,14 @@ impl Receivers for ReportReceivers {
         let key = format!("{prefix}{}/{path}", self.cluster);
         let put = self.buckets.replace(bucket, &key, content).await;
         put.map_err(not_taken)
+    }
+
+    async fn check_destination(&self, destination: &str) -> Result<(), SendError> {
+        destination::check(&self.destinations, destination).await
+    }
+
+    async fn write(&self, destination: &str, path: &str, content: bytes::Bytes) -> Result<(), SendError> {
+        destination::write(&self.destinations, destination, path, content).await
     }
 
     fn daily(&self) -> Option<&DailySettings> {

@@ -50,6 +50,8 @@ fn count(fact: &Fact) {
             kept!(Counter, counter!("rebound_jobs_ended_total", "how" => "done")).increment(1)
         }
         Fact::JobCancelled { .. } => counter!("rebound_jobs_ended_total", "how" => "cancelled").increment(1),
+        Fact::PartWritten { rows } => counter!("rebound_results_written_total").increment(*rows),
+        Fact::JobResumed { .. } | Fact::JobDelivered => {}
         Fact::RunAssigned { count, .. } => {
             kept!(Counter, counter!("rebound_tasks_given_total")).increment(*count)
         }
@@ -165,6 +167,8 @@ fn log(event: &Event) {
             tracing::info!(index, job, %trace, succeeded, failed, "job done")
         }
         Fact::JobCancelled { unended } => tracing::info!(index, job, %trace, unended, "job cancelled"),
+        Fact::JobResumed { unended } => tracing::info!(index, job, %trace, unended, "job resumed"),
+        Fact::JobDelivered => tracing::info!(index, job, %trace, "all results are at the job's destination"),
         Fact::JobClosed { by_itself: true } => {
             tracing::warn!(index, job, %trace, "job was open too long: closed")
         }

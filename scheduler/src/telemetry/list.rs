@@ -145,6 +145,8 @@ pub const GROUPS: &[Group] = groups! {
         Counter rebound_jobs_opened_total;
         /// Jobs `done` or `cancelled`
         Counter rebound_jobs_ended_total [how];
+        /// Results that are at their job's destination
+        Counter rebound_results_written_total;
         /// Jobs deleted after their retention
         Counter rebound_jobs_deleted_total;
         /// Idempotency keys forgotten

@@ -185,6 +185,7 @@ pub fn hello(session: &(String, u64)) -> v1::Hello {
             digest: Bytes::new(),
             concurrency: 0,
             resources: None,
+            inputs: None,
         }],
         version: "test".into(),
         ..v1::Hello::default()

@@ -56,6 +56,7 @@ pub fn photos(count: u64) -> Vec<v1::Photo> {
     (0..count)
         .map(|n| v1::Photo {
             uri: format!("file:///photos/{n}.jpg"),
+            row: String::new(),
         })
         .collect()
 }

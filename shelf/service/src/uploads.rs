@@ -163,7 +163,10 @@ async fn add_once(
     };
     match (url, photo.file) {
         (Some(uri), _) => {
-            request.photos.push(v1::Photo { uri });
+            request.photos.push(v1::Photo {
+                uri,
+                row: String::new(),
+            });
             check_photos_of_rep(service, call, &request).await?;
         }
         (None, Some(file))
@@ -174,7 +177,10 @@ async fn add_once(
         {
             let (visit, photo) = (view.row.id.clone(), photo.id.clone());
             let uri = UploadUri { visit, photo }.to_string();
-            request.photos.push(v1::Photo { uri });
+            request.photos.push(v1::Photo {
+                uri,
+                row: String::new(),
+            });
         }
         (None, _) => return Err(send_again()),
     }

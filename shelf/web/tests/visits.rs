@@ -79,6 +79,7 @@ impl Shop {
             spec: open_request(0).spec,
             photos: vec![v1::Photo {
                 uri: format!("file:///photos/{file}"),
+                row: String::new(),
             }],
             replaces: replaces.into(),
             ..Default::default()

@@ -35,6 +35,7 @@ impl Model {
             ..entry.clone()
         });
         self.apply(index, changed.as_ref().unwrap_or(entry));
+        self.follow_bulk(entry, applied, state);
         let opened = applied
             .events
             .iter()

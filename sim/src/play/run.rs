@@ -24,6 +24,8 @@ mod notices;
 mod outages;
 mod photos;
 mod prices;
+#[cfg(test)]
+mod quotes;
 mod samples;
 mod sum_up;
 mod workers;
@@ -236,7 +238,11 @@ impl<'a> Simulation<'a> {
 
     /// Runs until all photos are finished and all machines gone, or the time limit is reached.
     pub fn run(mut self) -> Result<Outcome, MarketError> {
-        let latest = self.scenario.until.0 + DONE_WITHIN;
+        self.run_until(self.scenario.until.0 + DONE_WITHIN);
+        self.sum_up()
+    }
+
+    fn run_until(&mut self, latest: u64) {
         while self.now < latest && !self.is_over() {
             let wake = self.begun + self.replica.wake_at().0 * self.scenario.rate();
             let mut wake = wake.next_multiple_of(self.scenario.step);
@@ -263,7 +269,6 @@ impl<'a> Simulation<'a> {
             self.release_spares();
             self.cloud.archive_ended(self.now);
         }
-        self.sum_up()
     }
 
     /// Ends the spare machines (those kept stopped for the next burst) once all photos are finished, since no burst

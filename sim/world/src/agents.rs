@@ -133,6 +133,7 @@ impl Agent {
                 digest: Default::default(),
                 concurrency: 0,
                 resources: None,
+                inputs: None,
             }],
             version: "sim".into(),
             spool_max_results: self.spool_max as usize,
@@ -144,6 +145,7 @@ impl Agent {
                 arch: v1::Arch::X8664.into(),
                 disk_mib: 18_000,
                 sandbox: true,
+                bulk: true,
             }),
         };
         let spooled = self.spool.values().cloned().collect();

@@ -27,7 +27,8 @@ use crate::disk::{Disk, Image};
 
 pub mod fresh;
 pub mod leases;
-pub mod quorums;
+pub mod parts;
+mod quorums;
 pub mod recognisers;
 pub mod records;
 pub mod replay;

@@ -37,7 +37,7 @@ counters! {
     MembersSettle Overdue Restore FinalizeUpgrade MemberBuild Scale LaunchSettled MachinesObserved Prices
     NeverJoined SetPolicy Freeze Thaw Ban QuarterOver Measured Billed Shadow WorkerResume UserSet UserRevoke
     SecretAdd Enrol SecretUsed AuditCalls AuditFor MemberMove Document DocumentSent Revoke Delegated
-    SetSigningKey SignIn SignOut Person Sleep Health SetMemory;
+    SetSigningKey SignIn SignOut Person Sleep Health SetMemory ResumeJob Bulk;
     Visit(VisitCommand: Open Close Summarise Move Delete)
     Upload(UploadCommand: Delete Configure)
     Past(PastCommand: Retire Recall)

@@ -145,6 +145,7 @@ pub const BRANCHES: &[&str] = &[
     "worked through a relay",
     "relays left for the leader",
     "cancels with runs out",
+    "jobs delivered",
     "servers added",
     "servers replaced",
     "servers removed",

@@ -38,6 +38,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-turns", ""),
     ("rebound-oidc", ""),
     ("rebound-text", "memory"),
+    ("rebound-tables", "proto text"),
     ("rebound-jpeg", ""),
     ("rebound-strip", ""),
     ("rebound-shelf", "memory needs text"),
@@ -45,7 +46,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-photos", "shelf"),
     ("rebound-tls", "progress proto"),
     ("rebound-core", "proto"),
-    ("rebound-api", "core pricer proto"),
+    ("rebound-api", "core pricer proto text"),
     ("rebound-web", "api core memory proto tls"),
     (
         "rebound-shelf-web",
@@ -65,7 +66,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-intake", "core text"),
     (
         "rebound-service",
-        "alarms api core ec2 intake memory oidc proto text tls turns",
+        "alarms api core ec2 intake memory oidc proto tables text tls turns",
     ),
     (
         "rebound-shelf-service",
@@ -86,7 +87,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-world", "agent core ec2 intake pricer proto sim"),
     (
         "rebound-visits",
-        "console core ec2 insight proto scheduler service shelf shelf-service tls",
+        "console core ec2 insight proto scheduler service shelf shelf-service tables text tls",
     ),
     ("rebound-console", "api client core pricer proto text"),
     (
@@ -103,7 +104,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound",
-        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer progress proto scheduler shelf shelf-service shelf-web text",
+        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer progress proto scheduler shelf shelf-service shelf-web tables text",
     ),
     (
         "rebound-tests",

@@ -112,6 +112,7 @@ fn ten_jobs_of_twelve_tasks_cost_what_they_did() {
         let photos = || {
             Vec::from_iter((0..12).map(|task| v1::Photo {
                 uri: format!("s3://photos/{number}/{task}.jpg"),
+                row: String::new(),
             }))
         };
         let job = call!(

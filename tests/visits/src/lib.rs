@@ -23,6 +23,7 @@ mod reps;
 mod shop;
 
 // The tests.
+mod bulk;
 mod corrections;
 mod costs;
 mod mishaps;

@@ -56,6 +56,23 @@ impl Receivers for Outlets {
         Ok(self.bucket.call(&self.process, TIME_LIMIT, write).await?)
     }
 
+    async fn check_destination(&self, _: &str) -> Result<(), SendError> {
+        Ok(())
+    }
+
+    async fn write(&self, destination: &str, path: &str, content: Bytes) -> Result<(), SendError> {
+        let write = |all: &mut Objects| {
+            let before = all.insert(format!("{destination}{path}"), content.clone());
+            assert!(
+                before.is_none_or(|before| before == content),
+                "{path} has arrived with two contents"
+            );
+        };
+        self.bucket.call(&self.process, TIME_LIMIT, write).await?;
+        self.process.step("write to the destination").await;
+        Ok(())
+    }
+
     fn daily(&self) -> Option<&DailySettings> {
         None
     }

@@ -113,6 +113,7 @@ fn hello(session: Option<(ClusterId, WorkerId)>) -> Request {
             digest: Bytes::new(),
             concurrency: 0,
             resources: None,
+            inputs: None,
         }],
         version: "simulated".to_owned(),
         ..Default::default()

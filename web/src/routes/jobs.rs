@@ -18,6 +18,7 @@ use utoipa_axum::routes;
 use crate::{Caller, Json, Paging, Path, Problem, Query, Routes, Wait, sse};
 use views::{Job, JobPage, ResultPage, Task, TaskResult};
 
+mod inputs;
 mod submit;
 mod views;
 

@@ -24,7 +24,7 @@ pub const LENT_PREFIX: &str = "REBOUND_LENT_";
 pub const SECRET_BYTES: std::ops::RangeInclusive<usize> = 8..=4096;
 
 /// The manifest's section `[command]`: a recogniser that runs any program. The program gets the photo's path as its
-/// last argument. It must print one JSON value, unless `silent` is set, and exit with status 0.
+/// last argument. It must print one JSON value, unless `silent` or `text` is set, and exit with status 0.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommandSettings {
@@ -37,10 +37,95 @@ pub struct CommandSettings {
     /// True: the program's output is ignored, and exit status 0 means success, with the result `null`.
     #[serde(default)]
     pub silent: bool,
+    /// True: what the program prints is the result as text, and need not be JSON.
+    #[serde(default)]
+    pub text: bool,
+    /// See [`Takes::inputs`].
+    pub inputs: Option<Vec<String>>,
+    /// See [`Takes::sample`].
+    pub sample: Option<PathBuf>,
+    /// See [`Takes::sample_row`].
+    pub sample_row: Option<toml::Table>,
+}
+
+/// What a program takes, and on what it is tried.
+#[derive(Clone, Copy, Debug)]
+pub struct Takes<'a> {
+    /// The endings of its files, such as `wav`; `*` stands for all. Empty: it takes rows without files. `None`: photos.
+    pub inputs: Option<&'a [String]>,
+    /// The file in the recogniser's folder on which it is tried.
+    pub sample: Option<&'a Path>,
+    /// The row with which it is tried.
+    pub sample_row: Option<&'a toml::Table>,
+}
+
+/// Maximum number of endings in `inputs`.
+const MAX_INPUTS: u64 = 64;
+
+impl Takes<'_> {
+    fn check(self, file: &Path, section: &str) -> Result<(), ManifestError> {
+        let wrong = |field: &str, problem: &str, fix: &str| {
+            Err(ManifestError::new(
+                file,
+                &format!("{section}.{field}"),
+                problem,
+                fix,
+            ))
+        };
+        let is_inside = |path: &Path| path.components().all(|part| matches!(part, Component::Normal(_)));
+        if !self.sample.is_none_or(is_inside) {
+            return wrong(
+                "sample",
+                "leads outside",
+                "name a file in the recogniser's folder",
+            );
+        }
+        let Some(inputs) = self.inputs else {
+            return Ok(());
+        };
+        let is_ending = |ending: &String| {
+            let letters = ending.trim_start_matches("*.").trim_start_matches('.');
+            ending == "*"
+                || ((1..=16).contains(&letters.len())
+                    && letters
+                        .bytes()
+                        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'.'))
+        };
+        if !inputs.iter().all(is_ending) {
+            return wrong(
+                "inputs",
+                "has what is no ending of a file's name",
+                "write it like [\"wav\", \"mp3\"], or [\"*\"] for all",
+            );
+        }
+        if inputs.is_empty() && self.sample_row.is_none() {
+            return wrong(
+                "sample_row",
+                "is missing, and the model takes only rows",
+                "write one like { text = \"a cat\" }",
+            );
+        }
+        in_range(
+            file,
+            &format!("{section}.inputs"),
+            inputs.len() as u64,
+            0,
+            MAX_INPUTS,
+        )
+    }
 }
 
 impl CommandSettings {
+    pub(super) fn takes(&self) -> Takes<'_> {
+        Takes {
+            inputs: self.inputs.as_deref(),
+            sample: self.sample.as_deref(),
+            sample_row: self.sample_row.as_ref(),
+        }
+    }
+
     pub(super) fn check(&self, file: &Path, is_pushed: bool) -> Result<(), ManifestError> {
+        self.takes().check(file, "command")?;
         if !is_pushed && !self.program.first().is_some_and(|program| program.is_absolute()) {
             let fix = "give the program's absolute path, then its arguments";
             return Err(ManifestError::new(
@@ -65,8 +150,12 @@ pub struct ServerSettings {
     pub arguments: Option<Vec<String>>,
     /// How many photos it gets at a time.
     pub concurrency: u32,
-    /// The photo in the recogniser's folder on which it is tried.
+    /// See [`Takes::inputs`].
+    pub inputs: Option<Vec<String>>,
+    /// See [`Takes::sample`].
     pub sample: Option<PathBuf>,
+    /// See [`Takes::sample_row`].
+    pub sample_row: Option<toml::Table>,
     /// The port of a program that does not read `$PORT`.
     pub port: Option<u16>,
     /// The path that answers `GET` with 200 once the model is loaded.
@@ -87,7 +176,9 @@ impl Default for ServerSettings {
             program: Vec::new(),
             arguments: None,
             concurrency: 1,
+            inputs: None,
             sample: None,
+            sample_row: None,
             port: None,
             ping_path: "/ping".to_owned(),
             path: "/invocations".to_owned(),
@@ -99,7 +190,16 @@ impl Default for ServerSettings {
 }
 
 impl ServerSettings {
+    pub(super) fn takes(&self) -> Takes<'_> {
+        Takes {
+            inputs: self.inputs.as_deref(),
+            sample: self.sample.as_deref(),
+            sample_row: self.sample_row.as_ref(),
+        }
+    }
+
     pub(super) fn check(&self, file: &Path, is_pushed: bool) -> Result<(), ManifestError> {
+        self.takes().check(file, "server")?;
         let wrong = |field: &str, problem: &str, fix: &str| {
             Err(ManifestError::new(file, &format!("server.{field}"), problem, fix))
         };
@@ -121,14 +221,6 @@ impl ServerSettings {
             if !path.starts_with('/') || !path.bytes().all(|byte| byte.is_ascii_graphic()) {
                 return wrong(field, "is not a path", "begin it with /, and use no spaces");
             }
-        }
-        let is_inside = |path: &PathBuf| path.components().all(|part| matches!(part, Component::Normal(_)));
-        if !self.sample.as_ref().is_none_or(is_inside) {
-            return wrong(
-                "sample",
-                "leads outside",
-                "name a file in the recogniser's folder",
-            );
         }
         if !self.form_field.as_deref().is_none_or(is_variable) {
             return wrong("form_field", "is not a name", "use letters, digits and _");

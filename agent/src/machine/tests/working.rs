@@ -345,3 +345,35 @@ fn a_broken_photo_says_nothing_of_the_speed_but_one_that_takes_too_long_does() {
         assert_eq!(agent.machine.timings.service_us(1), measured, "{cause:?}");
     }
 }
+
+#[test]
+fn results_of_a_bulk_job_wait_a_second_while_there_is_other_work() {
+    let mut agent = Agent::joined(1);
+    let specs = vec![
+        v1::Spec {
+            bulk: true,
+            ..spec(1, "noop", 0)
+        },
+        spec(2, "noop", 0),
+    ];
+    agent.input(desired(
+        5,
+        10,
+        vec![run(1, 0, 3, 9, 1), run(2, 0, 1, 9, 2), run(3, 0, 9, 9, 1)],
+        specs,
+    ));
+    let reports = |actions: Vec<String>| {
+        Vec::from_iter(actions.into_iter().filter(|action| action.starts_with("report")))
+    };
+    for task in 0..2 {
+        assert_eq!(reports(agent.finished(key(1, task, 9))), [""; 0]);
+    }
+    assert_eq!(reports(agent.calm(SECOND)), ["report 1/0@9 1/1@9"]);
+    agent.input(answer(v1::Verdict::Recorded, &[key(1, 0, 9), key(1, 1, 9)]));
+    assert_eq!(reports(agent.finished(key(1, 2, 9))), [""; 0]);
+    assert_eq!(
+        reports(agent.finished(key(2, 0, 9))),
+        ["report 1/2@9 2/0@9"],
+        "a rep's result does not wait"
+    );
+}

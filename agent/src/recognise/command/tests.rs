@@ -52,7 +52,7 @@ impl Installed {
             parameters: r#"{"städte": 2}"#.to_owned(),
             ..Request::default()
         };
-        self.command.answer(&request, -1)
+        self.command.answer(&request, -1, drop)
     }
 
     fn outcome(&mut self, timeout: Duration) -> Result<Value, Failure> {

@@ -1,6 +1,7 @@
 //! What differs for Replicate's Cog. It answers with status 200 while it loads, and also if a prediction fails.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rebound_agent_protocol::frame::Request;
 use serde_json::{Value, json};
 
 pub const PING_PATH: &str = "/health-check";
@@ -40,11 +41,20 @@ pub fn file_input(schema: &Value) -> String {
     first.map_or(USUAL_INPUT, |(name, _)| name).to_owned()
 }
 
-/// A request with the photo as the input `name`. The job's parameters, a JSON object, are the other inputs.
-pub fn request(name: &str, content_type: &str, photo: &[u8], parameters: &str) -> String {
-    let mut inputs: serde_json::Map<_, _> = serde_json::from_str(parameters).unwrap_or_default();
-    let url = format!("data:{content_type};base64,{}", BASE64_STANDARD.encode(photo));
-    inputs.insert(name.to_owned(), url.into());
+/// A request with a file: the name of its input, its content type and its content. The job's parameters and the task's
+/// row are the other inputs.
+pub fn request(file: Option<(&str, &str, &[u8])>, request: &Request) -> String {
+    let object = |json: &str| serde_json::from_str::<serde_json::Map<_, _>>(json).unwrap_or_default();
+    let mut inputs = object(&request.parameters);
+    inputs.extend(
+        object(&request.row)
+            .into_iter()
+            .filter(|(_, value)| !value.is_null()),
+    );
+    if let Some((name, content_type, content)) = file {
+        let url = format!("data:{content_type};base64,{}", BASE64_STANDARD.encode(content));
+        inputs.insert(name.to_owned(), url.into());
+    }
     json!({ "input": inputs }).to_string()
 }
 

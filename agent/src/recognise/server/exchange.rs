@@ -15,8 +15,9 @@ use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
 use super::cog::{self, Health};
+use super::files;
 use crate::recognise::printed::IN_URLS;
-use crate::recognise::request::parameters;
+use crate::recognise::request::{in_ascii, parameters};
 use crate::recognise::setting::Setting;
 
 /// Largest answer, in bytes: the largest file of the file store.
@@ -27,6 +28,9 @@ const MAX_CONTENT_TYPE_BYTES: usize = 128;
 
 /// Time limit of one question whether the model is loaded. Some servers accept a connection long before they read it.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The header with which a server answers its ping if it never closes a connection.
+const KEEPS_CONNECTIONS: &str = "Rebound-Keeps-Connections";
 
 const BINARY: &str = "application/octet-stream";
 
@@ -85,9 +89,20 @@ fn refused(cause: FailureCause, what: impl Into<String>, body: Vec<u8>) -> Excha
     ExchangeError::Refused { cause, what, body }
 }
 
+fn http_client(idle_connections: usize) -> reqwest::Result<reqwest::Client> {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    let builder = builder
+        .pool_max_idle_per_host(idle_connections)
+        .pool_idle_timeout(None);
+    builder.redirect(reqwest::redirect::Policy::none()).build()
+}
+
 /// Talks to one server.
 pub struct Client<'a> {
+    /// Gives each request a connection of its own. A kept one could close just when a photo is sent.
     http: reqwest::Client,
+    /// Keeps connections, for a server that says that it closes none. `None` until it has said so.
+    keeping: OnceCell<reqwest::Client>,
     origin: String,
     ping_path: &'a str,
     path: &'a str,
@@ -118,14 +133,9 @@ impl<'a> Client<'a> {
         };
         // Ignore the error: it means that a TLS provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        // Each request gets a connection of its own. A kept one could close just when a photo is sent.
-        let builder = reqwest::Client::builder()
-            .no_proxy()
-            .tls_certs_only([])
-            .pool_max_idle_per_host(0);
-        let http = builder.redirect(reqwest::redirect::Policy::none()).build();
         Ok(Client {
-            http: http.map_err(|error| format!("no HTTP client: {error}"))?,
+            http: http_client(0).map_err(|error| format!("no HTTP client: {error}"))?,
+            keeping: OnceCell::new(),
             origin: format!("http://127.0.0.1:{port}"),
             ping_path,
             path,
@@ -148,7 +158,14 @@ impl<'a> Client<'a> {
                 Health::Waiting(state) => Err(NotReady::Waiting(url, state)),
                 Health::Dead(log) => Err(NotReady::Dead(log)),
             },
-            Ok(response) if response.status().is_success() => Ok(()),
+            Ok(response) if response.status().is_success() => {
+                if response.headers().contains_key(KEEPS_CONNECTIONS)
+                    && let Ok(keeping) = http_client(usize::MAX)
+                {
+                    self.keeping.get_or_init(|| keeping);
+                }
+                Ok(())
+            }
             Ok(response) => Err(NotReady::Answered(url, response.status())),
             Err(error) if error.is_connect() => Err(NotReady::Deaf(self.origin.clone())),
             Err(_) => Err(NotReady::Silent(url)),
@@ -170,8 +187,8 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Sends a photo, and reads the answer.
-    pub async fn invoke(&self, request: &Request, photo: &Bytes) -> Result<Answer, ExchangeError> {
+    /// Sends a photo, or else the request's row, and reads the answer.
+    pub async fn invoke(&self, request: &Request, photo: Option<&Bytes>) -> Result<Answer, ExchangeError> {
         let response = self.post(request, photo).send().await?;
         let status = response.status();
         let stated = response
@@ -225,24 +242,37 @@ impl<'a> Client<'a> {
         }
     }
 
-    fn post(&self, request: &Request, photo: &Bytes) -> RequestBuilder {
-        let name = request.path.file_name().unwrap_or_default().to_string_lossy();
-        let format = image::guess_format(photo).or_else(|_| image::ImageFormat::from_path(&request.path));
-        let content_type = format.map_or(BINARY, |format| format.to_mime_type());
+    fn post(&self, request: &Request, photo: Option<&Bytes>) -> RequestBuilder {
         let post = self
-            .http
+            .keeping
+            .get()
+            .unwrap_or(&self.http)
             .post(format!("{}{}", self.origin, self.path))
             .header(ACCEPT, "application/json")
-            .header(
-                "Rebound-Photo-Name",
-                utf8_percent_encode(&name, IN_URLS).to_string(),
-            )
             .header("Rebound-Job", request.job)
             .header("Rebound-Task", request.task)
             .header("Rebound-Parameters", parameters(request))
             .header("X-Amzn-SageMaker-Custom-Attributes", parameters(request));
+        let Some(photo) = photo else {
+            let body = if self.is_cog {
+                cog::request(None, request)
+            } else {
+                request.row.clone()
+            };
+            return post.header(CONTENT_TYPE, "application/json").body(body);
+        };
+        let name = request.path.file_name().unwrap_or_default().to_string_lossy();
+        let format = image::guess_format(photo).or_else(|_| image::ImageFormat::from_path(&request.path));
+        let content_type = format.map_or(BINARY, |format| format.to_mime_type());
+        let mut post = post.header(
+            "Rebound-Photo-Name",
+            utf8_percent_encode(&name, IN_URLS).to_string(),
+        );
+        if !request.row.is_empty() {
+            post = post.header("Rebound-Row", in_ascii(&request.row));
+        }
         if let Some(input) = self.cog_input.get() {
-            let body = cog::request(input, content_type, photo, &request.parameters);
+            let body = cog::request(Some((input, content_type, photo)), request);
             return post.header(CONTENT_TYPE, "application/json").body(body);
         }
         if let Some(json) = &self.settings.json {
@@ -271,11 +301,30 @@ impl<'a> Client<'a> {
     /// JSON of up to `max_bytes` is the result. Every other answer goes into a file.
     fn answer(&self, body: Vec<u8>, content_type: String, max_bytes: usize) -> Result<Answer, ExchangeError> {
         let failed = |what: String, body| refused(FailureCause::Recogniser, what, body);
-        if self.setting.secrets.are_in(&body) || self.setting.secrets.are_in(content_type.as_bytes()) {
-            return Err(failed(
+        let check = |answer: &[u8]| match self.setting.secrets.are_in(answer) {
+            true => Err(failed(
                 "the server's answer has a secret in it".to_owned(),
                 Vec::new(),
-            ));
+            )),
+            false => Ok(()),
+        };
+        check(&body).and(check(content_type.as_bytes()))?;
+        if content_type == files::CONTENT_TYPE {
+            let wrong = |error: &dyn std::fmt::Display| {
+                failed(format!("the server's answer with files: {error}"), Vec::new())
+            };
+            let (mut value, mut contents) = (
+                serde_json::from_slice(&body).map_err(|error| wrong(&error))?,
+                Vec::new(),
+            );
+            files::extract(&mut value, &mut contents).map_err(|error| wrong(&error))?;
+            check(&contents)?;
+            let answer = self.store(&contents, BINARY.to_owned(), Some(value))?;
+            if answer.result.to_string().len() > max_bytes {
+                let what = format!("the JSON beside the files of an answer has more than {max_bytes} bytes");
+                return Err(refused(FailureCause::ResultTooLarge, what, Vec::new()));
+            }
+            return Ok(answer);
         }
         // Longer JSON would not fit even without its spaces.
         let parsed = (body.len() <= 8 * max_bytes).then(|| serde_json::from_slice::<Value>(&body));
@@ -297,15 +346,31 @@ impl<'a> Client<'a> {
             }
             _ => {}
         }
+        self.store(&body, content_type, None)
+    }
+
+    /// Puts an answer into a file.
+    fn store(
+        &self,
+        body: &[u8],
+        content_type: String,
+        beside: Option<Value>,
+    ) -> Result<Answer, ExchangeError> {
         let file = self
             .setting
             .scratch
             .path()
             .join(format!("{:032x}", rand::random::<u128>()));
-        std::fs::write(&file, &body)
-            .map_err(|error| failed(format!("this worker's disk: {error}"), Vec::new()))?;
+        std::fs::write(&file, body).map_err(|error| {
+            refused(
+                FailureCause::Recogniser,
+                format!("this worker's disk: {error}"),
+                Vec::new(),
+            )
+        })?;
         let described = AnswerFile {
-            answer_file: hex::encode(digest(&SHA256, &body)),
+            answer_file: hex::encode(digest(&SHA256, body)),
+            beside,
             bytes: body.len() as u64,
             content_type,
         };

@@ -66,6 +66,7 @@ pub async fn prove(
         spec: Some(spec),
         photos: vec![v1::Photo {
             uri: test.photo.to_owned(),
+            row: String::new(),
         }],
         close: true,
         ..v1::OpenRequest::default()

@@ -45,6 +45,12 @@ pub struct SetArgs {
     /// Remove a place of photos. Repeatable
     #[arg(long, value_name = "PREFIX")]
     remove_photos: Vec<String>,
+    /// Let the environment's jobs write their results below this bucket or folder, as with `submit --to`. Repeatable
+    #[arg(long, value_name = "PREFIX")]
+    results: Vec<String>,
+    /// Remove a place of results. Repeatable
+    #[arg(long, value_name = "PREFIX")]
+    remove_results: Vec<String>,
     /// The recogniser of visits that name none; at first `shelf`
     #[arg(long, value_name = "NAME")]
     recogniser: Option<String>,
@@ -72,12 +78,20 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
                 max_given: args.max_given,
                 add_photos: args.photos,
                 remove_photos: args.remove_photos,
+                add_results: args.results,
+                remove_results: args.remove_results,
                 recogniser: args.recogniser,
                 visit_priority: args.visit_priority,
                 visit_deadline_us: args.visit_deadline.map(micros),
             };
             let limits = [change.max_waiting, change.max_jobs, change.max_given];
-            let has_places = !change.add_photos.is_empty() || !change.remove_photos.is_empty();
+            let places = [
+                &change.add_photos,
+                &change.remove_photos,
+                &change.add_results,
+                &change.remove_results,
+            ];
+            let has_places = places.iter().any(|places| !places.is_empty());
             let has_terms = change.visit_priority.is_some() || change.visit_deadline_us.is_some();
             if change.weight.is_none()
                 && !has_terms
@@ -86,16 +100,22 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
                 && change.recogniser.is_none()
             {
                 return Err(Failure::usage(
-                    "nothing to change; name --weight, --max-waiting, --max-jobs, --max-given, --photos, --remove-photos, --recogniser, --visit-priority or --visit-deadline",
+                    "nothing to change; name --weight, --max-waiting, --max-jobs, --max-given, --photos, --remove-photos, --results, --remove-results, --recogniser, --visit-priority or --visit-deadline",
                 ));
             }
             let (name, adds) = (change.name.clone(), !change.add_photos.is_empty());
-            let names_recogniser = change.recogniser.is_some();
+            let (names_recogniser, adds_results) =
+                (change.recogniser.is_some(), !change.add_results.is_empty());
             let all = client.set_environment(change).await?;
             // A server of an earlier build ignores the fields that it does not know.
             if adds && all.iter().any(|one| one.name == name && one.photos.is_empty()) {
                 return Err(Failure::failed(
                     "the leader's build knows no photo places; upgrade the servers",
+                ));
+            }
+            if adds_results && all.iter().all(|environment| environment.results.is_empty()) {
+                return Err(Failure::failed(
+                    "the leader's build knows no places of results; upgrade the servers",
                 ));
             }
             if names_recogniser && all.iter().any(|one| one.recogniser.is_empty()) {
@@ -114,12 +134,12 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
     let views: Vec<EnvironmentView> = environments.into_iter().map(Into::into).collect();
     ctx.out.many(&views, |out, views| {
         out.table(&mut environments_table(views))?;
-        for view in views.iter().filter(|view| !view.photos.is_empty()) {
-            out.line(&clean(&format!(
-                "Photos of {}: {}",
-                view.name,
-                view.photos.join(" ")
-            )))?;
+        for view in views {
+            for (what, places) in [("Photos", &view.photos), ("Results", &view.results)] {
+                if !places.is_empty() {
+                    out.line(&clean(&format!("{what} of {}: {}", view.name, places.join(" "))))?;
+                }
+            }
         }
         Ok(())
     })?;

@@ -20,6 +20,9 @@ kind = "server"
 program = ["python", "serve.py"]
 # Each new version must read this photo before it gets others. Replace it with one of yours.
 sample = "sample.jpg"
+# For other files than photos, name their endings: inputs = ["wav", "mp3"]
+# For rows of a table without files: inputs = []
+# If the model reads a row's columns, give it one to be tried with: sample_row = { text = "a cat" }
 # How many photos one process gets at a time. Raise it with `serve(..., batch=True)`.
 concurrency = 1
 

@@ -228,7 +228,7 @@ async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
     let labels = known.map(|(key, value)| label(key, value));
     let labels = labels.chain(args.replaces.as_deref().map(replaces));
     let labels = labels.collect::<Result<_, _>>()?;
-    submit::submit(ctx, args.job, labels).await
+    submit::submit(ctx, args.job, &Default::default(), labels).await
 }
 
 pub(super) async fn find(ctx: &mut Context, visit: String) -> Result<v1::Visit, Failure> {

@@ -4,149 +4,147 @@ use std::path::{Path, PathBuf};
 
 use rebound_console::exit::Failure;
 use rebound_console::photo::ending;
-use rebound_core::limits::{NAME_BYTES_MAX, TASKS_PER_JOB_MAX};
+use rebound_core::limits::NAME_BYTES_MAX;
+use rebound_tables::{Format, beginning};
 use rebound_text::hide_signature;
+use tempfile::NamedTempFile;
 
-use super::JobArgs;
-use crate::limits::SUBMIT_PHOTOS_MAX;
-use crate::spec::{self, JobFile, PhotoCollector, Photos, SpecError};
+use crate::spec::{self, Base, JobFile, Listing, PhotoCollector, Photos, PhotosField, SpecError};
 
 /// The source that stands for stdin on the command line.
 const STDIN: &str = "-";
 
-/// What a source on the command line is.
-enum Source {
-    /// A job specification.
-    Spec(Text),
-    /// A list of photos.
-    List(Text),
-    /// The path or URI of a photo, a directory or a glob.
-    Photos(String),
+/// The sources on the command line.
+pub struct Sources<'a> {
+    names: &'a [String],
+    /// The current directory.
+    pub here: PathBuf,
+    /// Copies of stdin and of pipes, by their source. A table is read more than once.
+    copies: Vec<(&'a str, NamedTempFile)>,
+    /// The field `photos`, if the only source is a specification, and what its relative paths start from.
+    field: Option<(PhotosField, PathBuf)>,
 }
 
-/// The text of a file or of stdin.
-struct Text {
-    /// The file's name for messages.
-    name: String,
-    text: String,
-    /// The directory against which relative paths in this specification or list are resolved.
-    base: PathBuf,
-}
+impl<'a> Sources<'a> {
+    /// Checks that the named files are there.
+    pub fn new(names: &'a [String]) -> Result<Sources<'a>, Failure> {
+        let here = std::env::current_dir()
+            .map_err(|error| Failure::failed(format!("no current directory: {error}")))?;
+        let mut copies = Vec::new();
+        for name in names.iter().filter(|name| !spec::has_scheme(name)) {
+            let path = Path::new(name);
+            if name == STDIN || (path.exists() && !path.is_file() && !path.is_dir()) {
+                let mut copy = NamedTempFile::new().map_err(spec::no_room)?;
+                let copied = match name.as_str() {
+                    STDIN => std::io::copy(&mut std::io::stdin().lock(), &mut copy),
+                    _ => std::fs::File::open(path).and_then(|mut pipe| std::io::copy(&mut pipe, &mut copy)),
+                };
+                copied.map_err(|error| SpecError::of_file(name, format!("cannot be read: {error}")))?;
+                copies.push((name.as_str(), copy));
+            } else if !path.exists() && !spec::looks_like_glob(name) && !is_named_spec(name) {
+                return Err(Failure::usage(format!("{name}: no such file or directory")).at("source"));
+            }
+        }
+        Ok(Sources {
+            names,
+            here,
+            copies,
+            field: None,
+        })
+    }
 
-/// Reads the job specification, or gathers the photos, that the command line names.
-pub fn read(args: &JobArgs) -> Result<JobFile, Failure> {
-    let here =
-        std::env::current_dir().map_err(|error| Failure::failed(format!("no current directory: {error}")))?;
-    let photos_max = if args.batch.is_some() || args.sources.iter().any(|source| spec::is_listing(source)) {
-        SUBMIT_PHOTOS_MAX
-    } else {
-        photos_per_job()
-    };
-    let mut collector = PhotoCollector::new(here.clone());
-    for source in &args.sources {
-        match classify(source, &here, args)? {
-            Source::Spec(text) if args.sources.len() == 1 => return Ok(read_spec(source, text, photos_max)?),
-            Source::Spec(_) => {
+    /// The file that a source names, unless the source is a task, a directory, a pattern or a URI.
+    fn listing(&self, source: &str, collector: &PhotoCollector) -> Option<Listing> {
+        let path = self.here.join(source);
+        if let Some((_, copy)) = self.copies.iter().find(|(name, _)| *name == source) {
+            let name = if source == STDIN { "<stdin>" } else { source }.to_owned();
+            return Some(Listing {
+                name,
+                path: copy.path().to_owned(),
+                base: Base::Folder(self.here.clone()),
+            });
+        }
+        let is_other =
+            spec::has_scheme(source) || path.is_dir() || (spec::looks_like_glob(source) && !path.exists());
+        (!is_other && !collector.is_task(&path)).then(|| Listing::local(source.to_owned(), path))
+    }
+
+    /// Reads the specification, if that is the only source. `has_recogniser` is true if an option names one.
+    pub fn job(&mut self, collector: &PhotoCollector, has_recogniser: bool) -> Result<JobFile, Failure> {
+        let name = name_from(self.names);
+        for source in self.names {
+            let Some(listing) = self.listing(source, collector) else {
+                continue;
+            };
+            if !is_spec(&listing) && (has_recogniser || source != STDIN) {
+                continue;
+            } else if self.names.len() > 1 {
                 return Err(Failure::usage(format!(
                     "{source} is a job specification, which has to be the only argument"
                 )));
             }
-            Source::List(Text { name, text, base }) => collector.add_list(&name, &text, base)?,
-            Source::Photos(source) => {
-                let named = |error: SpecError| {
-                    if error.file.is_empty() {
-                        SpecError {
-                            file: hide_signature(&source).into_owned(),
-                            ..error
-                        }
-                    } else {
-                        error
-                    }
-                };
-                collector.add(&Photos::Any(source.clone())).map_err(named)?;
-            }
+            let text = spec::read_file(&listing.name, &listing.path)?;
+            let json = match &*ending(Path::new(source)) {
+                "json" => true,
+                "yaml" | "yml" => false,
+                _ => text.trim_start().starts_with('{'),
+            };
+            let (job, field) = spec::parse(&listing.name, &text, json)?;
+            let base = if let Base::Folder(folder) = listing.base {
+                folder
+            } else {
+                self.here.clone()
+            };
+            self.field = Some((field, base));
+            return Ok(JobFile {
+                name: job.name.or(name),
+                ..job
+            });
         }
-    }
-    let (photos, notes) = collector.finish();
-    match photos.len() {
-        0 => Err(Failure::usage(format!(
-            "{} names no photo",
-            args.sources.join(" ")
-        ))),
-        n if n > photos_max => Err(Failure::usage(format!(
-            "{n} photos; a job has at most {photos_max}: make several jobs of them with --batch N"
-        ))
-        .at("photos")),
-        _ => Ok(JobFile {
-            name: name_from(&args.sources),
-            photos,
-            notes,
+        Ok(JobFile {
+            name,
             ..JobFile::default()
-        }),
+        })
+    }
+
+    /// Adds the tasks of all sources.
+    pub fn add_to(&self, collector: &mut PhotoCollector) -> Result<(), Failure> {
+        if let Some((field, base)) = &self.field {
+            collector.base.clone_from(base);
+            return Ok(field.add_to(collector)?);
+        }
+        for source in self.names {
+            let added = match self.listing(source, collector) {
+                Some(listing) => collector.add_listing(&listing),
+                None => collector.add(&Photos::Any(source.clone())),
+            };
+            added.map_err(|error| match error.file.as_str() {
+                "" => SpecError {
+                    file: hide_signature(source).into_owned(),
+                    ..error
+                },
+                _ => error,
+            })?;
+        }
+        if collector.is_empty() {
+            return Err(Failure::usage(format!("{} names no photo", self.names.join(" "))));
+        }
+        Ok(())
     }
 }
 
-fn photos_per_job() -> usize {
-    usize::try_from(TASKS_PER_JOB_MAX).unwrap_or(usize::MAX)
+fn is_named_spec(name: &str) -> bool {
+    ["yaml", "yml", "json"].contains(&&*ending(Path::new(name)))
 }
 
-/// Decides what a source is: a specification, a list or photos. Reads files that are not photos, because a name does
-/// not always tell what the file contains.
-fn classify(source: &str, here: &Path, args: &JobArgs) -> Result<Source, Failure> {
-    if source == STDIN {
-        let text = Text {
-            name: spec::STDIN.to_owned(),
-            text: spec::read_stdin()?,
-            base: here.to_owned(),
-        };
-        return Ok(if args.recogniser.is_none() || spec::is_spec(&text.text) {
-            Source::Spec(text)
-        } else {
-            Source::List(text)
-        });
+/// True if a file is a specification, and no list or table. Its name does not always tell.
+fn is_spec(listing: &Listing) -> bool {
+    if Format::of_name(&listing.name).is_some() {
+        return false;
     }
-    let path = Path::new(source);
-    let is_named_spec = ["yaml", "yml", "json"].contains(&&*ending(path));
-    let is_pattern = spec::looks_like_glob(source);
-    if spec::has_scheme(source) || path.is_dir() || (is_pattern && !path.exists()) {
-        return Ok(Source::Photos(source.to_owned()));
-    }
-    if !path.exists() && !is_named_spec {
-        return Err(Failure::usage(format!("{source}: no such file or directory")).at("source"));
-    }
-    if !is_named_spec && spec::is_any_photo(path) {
-        return Ok(Source::Photos(source.to_owned()));
-    }
-    let text = Text {
-        name: source.to_owned(),
-        text: spec::read_file(path)?,
-        base: here.join(path).parent().unwrap_or(here).to_owned(),
-    };
-    let is_json_list = || text.text.trim_start().starts_with(['[', '{']) && !spec::is_spec(&text.text);
-    let is_spec = if is_named_spec {
-        !is_json_list()
-    } else {
-        spec::is_spec(&text.text)
-    };
-    Ok(if is_spec {
-        Source::Spec(text)
-    } else {
-        Source::List(text)
-    })
-}
-
-fn read_spec(source: &str, text: Text, photos_max: usize) -> Result<JobFile, SpecError> {
-    let Text { name, text, base } = text;
-    let json = match &*ending(Path::new(source)) {
-        "json" => true,
-        "yaml" | "yml" => false,
-        _ => text.trim_start().starts_with('{'),
-    };
-    let mut job = spec::parse(&name, &text, json, base, photos_max)?;
-    if source != STDIN {
-        job.name = job.name.or_else(|| name_from(&[source.to_string()]));
-    }
-    Ok(job)
+    let text = spec::read_file(&listing.name, &listing.path).ok();
+    let text = text.or_else(|| beginning(&listing.path)).unwrap_or_default();
+    spec::is_spec(&text) || (is_named_spec(&listing.name) && !text.trim_start().starts_with(['[', '{']))
 }
 
 /// The name for a job whose photos come from a single source: the name of that file or directory without its extension.

@@ -131,6 +131,7 @@ mod tests {
             digest: Vec::new().into(),
             concurrency: 0,
             resources: None,
+            inputs: None,
         };
         Worker {
             state: state.into(),

@@ -59,6 +59,7 @@ pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), 
             digest: one.digest.to_vec(),
             resources: resources_in(one.resources.as_ref()),
             concurrency: one.concurrency.min(CONCURRENCY_MAX),
+            inputs: super::inputs_in(one.inputs.as_ref()),
         })
         .collect();
     let join = Join {
@@ -80,7 +81,7 @@ pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), 
 pub fn worker_message(wire: v1::AgentMessage) -> Result<Option<WorkerMessage>, CommandError> {
     use v1::agent_message::Body;
     Ok(match wire.body {
-        None | Some(Body::Log(_) | Body::Start(_)) => None,
+        None | Some(Body::Log(_) | Body::Start(_) | Body::Printed(_)) => None,
         Some(Body::Hello(_)) => {
             return Err(CommandError::Invalid {
                 field: "hello",
@@ -398,6 +399,7 @@ pub fn spec_out(id: SpecId, spec: &crate::command::Spec) -> v1::Spec {
             .unwrap_or_default(),
         concurrency: spec.concurrency,
         trial: spec.pushed.is_some_and(|pushed| pushed.is_trial),
+        bulk: spec.is_bulk,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Messages between clients or operators and the cluster.
 
-use rebound_proto::v1;
 pub use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
+use rebound_proto::{input, v1};
 
 use super::{pool_out, resources_in, resources_out};
 use crate::command::{Deadline, Inherit, Open, Spec};
@@ -17,8 +17,10 @@ use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{MicroUsd, Time, TraceId, WorkerId, micros};
 use crate::write::Opened;
 
+mod bulk;
 mod tasks;
 
+pub use bulk::{columns_out, resume};
 pub use tasks::{log, result, task};
 
 /// Refuses a client whose protocol version this build does not speak.
@@ -63,6 +65,8 @@ pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandErr
         .collect();
     labels.sort();
     let is_visit = label(&labels, VISIT_LABEL).is_some();
+    let row_bytes = spec.bulk.as_ref().map_or(0, bulk::row_bytes);
+    let bulk = spec.bulk.map(bulk::terms).transpose()?.map(Box::new);
     let open = Open {
         key: wire.idempotency_key.to_vec(),
         name: spec.name,
@@ -78,11 +82,14 @@ pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandErr
             region: spec.region,
             minute: spec.minute_micro_usd.map(MicroUsd),
             parameters: spec.parameters,
+            is_bulk: bulk.is_some(),
+            row_bytes,
             ..Spec::default()
         },
         photos: photos(&wire.photos),
         close: wire.close,
         photo: None,
+        bulk,
         inherit: Inherit {
             priority: is_visit && spec.priority_is_default.unwrap_or(priority == 0),
             deadline: is_visit && deadline == Deadline::None,
@@ -91,9 +98,14 @@ pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandErr
     Ok((open, trace))
 }
 
-/// Packs the URIs of a request's photos, in their order.
+/// Packs the inputs of a request's tasks, in their order.
 pub fn photos(wire: &[v1::Photo]) -> Photos {
-    Photos::of(wire.iter().map(|photo| photo.uri.as_str()))
+    if wire.iter().all(|photo| photo.row.is_empty()) {
+        return Photos::of(wire.iter().map(|photo| photo.uri.as_str()));
+    }
+    wire.iter()
+        .map(|photo| input::join(&photo.uri, &photo.row))
+        .collect()
 }
 
 /// Checks a trace id: it has 16 bytes, or none if the caller sent no id.
@@ -135,6 +147,7 @@ pub fn job(view: &JobView) -> v1::Job {
         id,
         environment,
         job,
+        bulk,
         spec,
         waiting_for,
         tenant_waits_for: _,
@@ -146,6 +159,12 @@ pub fn job(view: &JobView) -> v1::Job {
         key: key.clone(),
         value: value.clone(),
     });
+    let is_delivering = job.phase == Phase::Done && bulk.as_ref().is_some_and(|bulk| !bulk.is_settled);
+    let (phase, ended, waiting_for) = if is_delivering {
+        (Phase::Closed, None, "its last results are being written")
+    } else {
+        (job.phase, job.ended, *waiting_for)
+    };
     v1::Job {
         id: id.0,
         environment: environment.clone(),
@@ -162,9 +181,10 @@ pub fn job(view: &JobView) -> v1::Job {
             region: spec.region.clone(),
             minute_micro_usd: spec.minute.map(|usd| usd.0),
             parameters: spec.parameters.clone(),
+            bulk: bulk.as_ref().map(|bulk| bulk::terms_out(&bulk.terms, spec)),
             deadline: job.deadline.map(|at| v1::job_spec::Deadline::DeadlineAtUs(at.0)),
         }),
-        state: phase_out(job.phase).into(),
+        state: phase_out(phase).into(),
         tasks: job.tasks,
         waiting: job.waiting(),
         given: job.assigned,
@@ -172,14 +192,14 @@ pub fn job(view: &JobView) -> v1::Job {
         failed: job.failed,
         cancelled: job.cancelled(),
         opened_us: job.opened.0,
-        ended_us: time_out(job.ended),
+        ended_us: time_out(ended),
         deadline_us: time_out(job.deadline),
         changed: job.changed,
         trace_id: job.trace.0.to_vec().into(),
         actor: job.actor.clone(),
         waiting_for: match held_until.and_then(|at| jiff::Timestamp::from_microsecond(at.0 as i64).ok()) {
             Some(until) => format!("{waiting_for} until {until}"),
-            None => (*waiting_for).to_owned(),
+            None => waiting_for.to_owned(),
         },
         held_until_us: time_out(*held_until),
         suspects: *suspects,
@@ -187,6 +207,8 @@ pub fn job(view: &JobView) -> v1::Job {
         dropped: job.dropped,
         outlook: outlook.map(outlook_out),
         cost_micro_usd: job.cost,
+        stopped_at_limit: bulk.as_ref().is_some_and(|bulk| bulk.is_at_limit),
+        delivery: bulk.as_ref().and_then(bulk::delivery),
     }
 }
 
@@ -253,6 +275,7 @@ pub fn worker(
             resources: (recogniser.resources != Default::default())
                 .then(|| resources_out(&recogniser.resources)),
             concurrency: recogniser.concurrency,
+            inputs: super::inputs_out(&recogniser.inputs),
         });
     v1::Worker {
         start: None,

@@ -36,6 +36,7 @@ pub fn push(wire: v1::PushRequest) -> Result<NewVersion, CommandError> {
             secrets: wire.secrets.into_iter().collect(),
         },
         keeps_current: wire.keep_current,
+        inputs: super::inputs_in(wire.inputs.as_ref()),
         photo_us: wire.photo_us.min(PACE_US_MAX),
     })
 }

@@ -58,7 +58,15 @@ pub fn allot(wire: v1::SetEnvironmentRequest) -> Result<SetQuota, CommandError> 
             .map(|place| place.map_err(|why| CommandError::Invalid { field, why }))
             .collect()
     };
+    let results = |field, texts: &[String]| -> Result<Vec<String>, CommandError> {
+        let places = texts.iter().map(|text| crate::place::destination(text));
+        places
+            .map(|place| place.map_err(|why| CommandError::Invalid { field, why }))
+            .collect()
+    };
     Ok(SetQuota {
+        add_results: results("add_results", &wire.add_results)?,
+        remove_results: results("remove_results", &wire.remove_results)?,
         add_places: places("add_photos", &wire.add_photos)?,
         remove_places: places("remove_photos", &wire.remove_photos)?,
         name: wire.name,
@@ -92,6 +100,7 @@ pub fn environment(view: &EnvironmentView) -> v1::Environment {
         visit_deadline_us: Some(own.visit_terms.deadline),
         keys: view.keys,
         photos: view.places.clone(),
+        results: own.results.iter().cloned().collect(),
         submitted: counts.submitted,
         succeeded: counts.succeeded,
         failed: counts.failed,

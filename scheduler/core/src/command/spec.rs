@@ -35,6 +35,10 @@ pub struct Spec {
     pub pushed: Option<Pushed>,
     /// True if the photos are uploads, which `region` keeps. Only `apply` sets it.
     pub is_upload: bool,
+    /// True for a [bulk job](crate::state::bulk), whose results may wait a second on their worker.
+    pub is_bulk: bool,
+    /// No row of a task is longer than this, in bytes; 0: the tasks have no rows.
+    pub row_bytes: u32,
 }
 
 /// The pushed version that runs a spec's photos.
@@ -97,7 +101,7 @@ impl Join {
         for recogniser in &mut self.recognisers {
             (recogniser.resources, recogniser.concurrency) = Default::default();
         }
-        self
+        self.before_bulk()
     }
 
     /// What a cluster below version 17 knows of this worker.
@@ -105,6 +109,17 @@ impl Join {
         self.platform
             .iter_mut()
             .for_each(|platform| platform.disk_mib = 0);
+        self.before_bulk()
+    }
+
+    /// What a cluster below version 19 knows of this worker.
+    pub(crate) fn before_bulk(mut self) -> Join {
+        self.platform
+            .iter_mut()
+            .for_each(|platform| platform.bulk = false);
+        self.recognisers
+            .iter_mut()
+            .for_each(|recogniser| recogniser.inputs = None);
         self
     }
 
@@ -116,6 +131,9 @@ impl Join {
 
     /// True if the worker has the recogniser that a spec wants, or can fetch and run it.
     pub fn has_recogniser(&self, spec: &Spec) -> bool {
+        if spec.row_bytes > 0 && !self.platform.is_some_and(|platform| platform.bulk) {
+            return false;
+        }
         match (self.platform, &spec.pushed) {
             (offered, Some(pushed)) => return offered.is_some_and(|offered| offered.serves(pushed.platform)),
             (None, None) if !spec.parameters.is_empty() => return false,

@@ -26,6 +26,10 @@ pub(super) struct StoredSpec {
     pushed: Option<Pushed>,
     #[serde(default, with = "Added::<16, 35>")]
     is_upload: bool,
+    #[serde(default, with = "Added::<19, 6>")]
+    is_bulk: bool,
+    #[serde(default, with = "Added::<19, 7>")]
+    row_bytes: u32,
 }
 
 /// Encodes two fields of a spec together: `drop_late` and `minute`. The first two variants are encoded like the `bool`
@@ -58,6 +62,8 @@ impl From<Spec> for StoredSpec {
             concurrency: spec.concurrency,
             pushed: spec.pushed,
             is_upload: spec.is_upload,
+            is_bulk: spec.is_bulk,
+            row_bytes: spec.row_bytes,
         }
     }
 }
@@ -82,6 +88,8 @@ impl From<StoredSpec> for Spec {
             concurrency: stored.concurrency,
             pushed: stored.pushed,
             is_upload: stored.is_upload,
+            is_bulk: stored.is_bulk,
+            row_bytes: stored.row_bytes,
             minute,
         }
     }

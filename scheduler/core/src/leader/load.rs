@@ -45,8 +45,11 @@ impl Load {
         } else if state.held_until(job.spec).is_some() {
             return;
         }
-        self.arrived.record(spec.name(), event.at, count);
-        self.bursts.record(job.spec, event.at, count);
+        // A large table takes minutes to arrive, but is no stream that machines must keep up with.
+        if !spec.is_bulk {
+            self.arrived.record(spec.name(), event.at, count);
+            self.bursts.record(job.spec, event.at, count);
+        }
         if let (Some(env), Some(_)) = (state.specs.home(job.spec), label(&job.labels, ID_LABEL)) {
             self.visits.record(env, count);
         }

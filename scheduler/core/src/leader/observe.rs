@@ -17,6 +17,7 @@ use crate::types::{EnvId, JobId, Resources, SpecId, Time, WorkerId};
 
 pub mod fleet;
 mod history;
+pub mod quoted;
 mod running;
 pub mod tails;
 mod urgent;
@@ -307,8 +308,16 @@ fn is_full(
     policy: &PlacementLimits,
     (id, worker, known): (WorkerId, &Worker, WorkerInfo),
 ) -> bool {
-    let is_used_up =
-        |spec| state.runs.held_by(id) >= u64::from(credit(policy, worker.join.slots, known.pace, spec));
+    let is_used_up = |spec| {
+        state.runs.held_by(id)
+            >= u64::from(credit(
+                policy,
+                worker.join.slots,
+                known.pace,
+                spec,
+                state.specs.get(spec),
+            ))
+    };
     known.failures.is_none()
         && known.cursors.is_none_or(|cursors| cursors.delayed.is_empty())
         && state.runs.specs_of(id).next().is_some_and(is_used_up)
@@ -323,7 +332,7 @@ fn view(
     specs: &BTreeSet<SpecId>,
     waiting: &BTreeSet<SpecId>,
 ) -> WorkerView {
-    let credit = |spec| credit(policy, worker.join.slots, known.pace, spec);
+    let credit = |spec| credit(policy, worker.join.slots, known.pace, spec, state.specs.get(spec));
     let runs = |spec: &SpecId| state.may_run(&worker.join, *spec);
     let can: BTreeMap<SpecId, u32> = specs
         .iter()

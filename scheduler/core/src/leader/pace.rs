@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits::{CREDIT_TASKS_MAX, PACE_US_MAX, TURN_ANSWERS};
+use rebound_proto::agent::BULK_HOLD_US;
+
+use crate::command::Spec;
+use crate::limits::{CREDIT_TASKS_MAX, PACE_US_MAX, TURN_ANSWERS, URI_BYTES_MAX};
 use crate::plan::PlacementLimits;
 use crate::types::SpecId;
 
@@ -77,15 +80,35 @@ impl Pace {
 /// How many photos of a spec a worker may hold: one per slot, plus as many as it completes while it waits for new ones
 /// ([`Pace::turnaround`]). Until the worker has measured its speed, it may hold `credit_per_slot` photos per slot. It
 /// never holds more than `credit_max` per slot, nor more than [`CREDIT_TASKS_MAX`] in all.
-pub fn credit(policy: &PlacementLimits, slots: u32, pace: Option<&Pace>, spec: SpecId) -> u32 {
+///
+/// A bulk job adds what the worker completes while it keeps their results, and has no limit for a slot. Long rows lower
+/// the limit, so that all inputs fit into one message.
+pub fn credit(
+    policy: &PlacementLimits,
+    slots: u32,
+    pace: Option<&Pace>,
+    id: SpecId,
+    spec: Option<&Spec>,
+) -> u32 {
+    let (is_bulk, row_bytes) = spec.map_or((false, 0), |spec| (spec.is_bulk, spec.row_bytes as usize));
+    let hold = if is_bulk { BULK_HOLD_US } else { 0 };
     let measured = pace.and_then(|pace| {
-        let service = pace.service(spec)?;
-        (pace.answer > 0).then(|| u64::from(slots) * pace.turnaround() / service)
+        let service = pace.service(id)?;
+        (pace.answer > 0).then(|| u64::from(slots) * (pace.turnaround() + hold) / service)
     });
-    let slots = pace.map_or(slots, |pace| pace.fills(spec, slots));
-    let max = slots
-        .saturating_mul(policy.credit_max.max(1))
-        .min(CREDIT_TASKS_MAX.max(slots));
+    let slots = pace.map_or(slots, |pace| pace.fills(id, slots));
+    let for_a_slot = if is_bulk {
+        u32::MAX
+    } else {
+        policy.credit_max.max(1)
+    };
+    let fitting = CREDIT_TASKS_MAX as usize * URI_BYTES_MAX / (URI_BYTES_MAX + row_bytes);
+    let in_all = if row_bytes > 0 {
+        fitting as u32
+    } else {
+        CREDIT_TASKS_MAX.max(slots)
+    };
+    let max = slots.saturating_mul(for_a_slot).min(in_all);
     let held = match measured {
         // The number of photos is rounded up, so that a slot that becomes free finds a photo.
         Some(ahead) => slots.saturating_add(u32::try_from(ahead).unwrap_or(u32::MAX).saturating_add(1)),
@@ -107,13 +130,13 @@ mod tests {
             service: BTreeMap::from([(SpecId(1), service)]),
             ..Pace::default()
         };
-        credit(&PlacementLimits::default(), slots, Some(&pace), SpecId(1))
+        credit(&PlacementLimits::default(), slots, Some(&pace), SpecId(1), None)
     }
 
     #[test]
     fn two_a_slot_until_measured() {
         let policy = PlacementLimits::default();
-        assert_eq!(credit(&policy, 4, None, SpecId(1)), 8);
+        assert_eq!(credit(&policy, 4, None, SpecId(1), None), 8);
         assert_eq!(of(4, 0, 0, 10), 8, "no answer yet");
         assert_eq!(of(4, MILLISECOND, 0, 0), 8, "no photo yet");
         let other = Pace {
@@ -122,7 +145,7 @@ mod tests {
             ..Pace::default()
         };
         assert_eq!(
-            credit(&policy, 4, Some(&other), SpecId(1)),
+            credit(&policy, 4, Some(&other), SpecId(1), None),
             8,
             "only another spec"
         );
@@ -157,6 +180,30 @@ mod tests {
     }
 
     #[test]
+    fn a_bulk_job_adds_a_second_of_work_as_far_as_its_rows_fit_into_a_message() {
+        let pace = Pace {
+            answer: MILLISECOND,
+            service: BTreeMap::from([(SpecId(1), 2 * MILLISECOND)]),
+            ..Pace::default()
+        };
+        let of_rows = |row_bytes| {
+            let spec = Spec {
+                is_bulk: true,
+                row_bytes,
+                ..Spec::default()
+            };
+            credit(
+                &PlacementLimits::default(),
+                2,
+                Some(&pace),
+                SpecId(1),
+                Some(&spec),
+            )
+        };
+        assert_eq!([0, 4_096, 65_536].map(of_rows), [2 + 1_002 + 1, 1_005, 240]);
+    }
+
+    #[test]
     fn whatever_was_said_the_bounds_hold() {
         assert_eq!(of(4, u64::MAX, u64::MAX, 1), 4 * CREDIT_MAX);
         assert_eq!(of(1_024, u64::MAX, u64::MAX, 1), CREDIT_TASKS_MAX);
@@ -165,6 +212,6 @@ mod tests {
             credit_max: 1,
             ..PlacementLimits::default()
         };
-        assert_eq!(credit(&narrow, 4, None, SpecId(1)), 4);
+        assert_eq!(credit(&narrow, 4, None, SpecId(1), None), 4);
     }
 }

@@ -103,3 +103,5 @@ pub const SHED_RETRY_MAX: u64 = 30 * SECOND;
 pub const FULL_RETRY: u64 = SECOND;
 /// How long after its last refusal a server is shown as shedding load, in µs.
 pub const SHED_SHOWN: u64 = 5 * SECOND;
+/// For how many recognisers without work a leader has the market priced, because clients have asked for quotes.
+pub const QUOTED_MAX: usize = 2;

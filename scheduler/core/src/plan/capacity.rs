@@ -11,6 +11,7 @@ use crate::policy::Mode;
 use crate::types::{Index, Pool, Time};
 
 mod change;
+mod estimate;
 mod floor;
 mod headroom;
 mod launches;
@@ -33,6 +34,7 @@ mod way;
 mod worth;
 
 use change::Change;
+pub use estimate::{Estimate, NoEstimate, estimate};
 pub use floor::{Types, types};
 pub use headroom::within_caps;
 pub use quota_use::{QuotaUse, quota_use};

@@ -279,6 +279,7 @@ fn build(world: &World) -> Log {
             digest: Vec::new(),
             concurrency: 0,
             resources: Default::default(),
+            inputs: None,
         };
         log.apply(Command::WorkerJoined(Box::new(Join {
             name: n.to_string(),

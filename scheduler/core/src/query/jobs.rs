@@ -4,6 +4,7 @@ use super::{Context, Query};
 use crate::leader::Outlook;
 use crate::limits::{LIST_MAX, LIST_SOON_MAX};
 use crate::reply::CommandError;
+use crate::state::bulk::Bulk;
 use crate::state::past::{Kind, Lookup, Scan, Take};
 use crate::state::work::jobs::{Job, Phase};
 use crate::types::{EntryId, EnvId, JobId, Time};
@@ -113,7 +114,7 @@ impl ListJobs {
             if jobs.len() == self.size() || looked == LIST_SOON_MAX {
                 return JobPage { jobs, next: last };
             }
-            if self.filter.matches(job) {
+            if self.filter.matches(job, cx.state.is_delivering(env, id, job)) {
                 jobs.push(JobView::new(cx, env, id, job));
             }
             last = Some(id);
@@ -159,13 +160,11 @@ pub struct JobFilter {
 }
 
 impl JobFilter {
-    /// True if a job matches the filter.
-    pub fn matches(&self, job: &Job) -> bool {
+    /// True if a job matches the filter. One that [`is_delivering`](crate::state::State::is_delivering) counts as closed.
+    pub fn matches(&self, job: &Job, is_delivering: bool) -> bool {
+        let phase = if is_delivering { Phase::Closed } else { job.phase };
         (self.name.is_empty() || job.name == self.name)
-            && self
-                .phases
-                .as_ref()
-                .is_none_or(|phases| phases.contains(&job.phase))
+            && self.phases.as_ref().is_none_or(|phases| phases.contains(&phase))
             && self.labels.iter().all(|label| job.labels.contains(label))
     }
 }
@@ -179,6 +178,8 @@ pub struct JobView {
     pub environment: String,
     /// The job's record in the state.
     pub job: Job,
+    /// What it has beside that, if it is a bulk job.
+    pub bulk: Option<Bulk>,
     /// The spec that runs the job's photos.
     pub spec: crate::command::Spec,
     /// Why no worker has a task of the job; empty if one has, or if no task waits.
@@ -215,6 +216,7 @@ impl JobView {
                 .name
                 .clone(),
             job: job.clone(),
+            bulk: state.bulk.get(env, id).cloned(),
             spec: state.specs.get(job.spec).expect("a job's spec").clone(),
             waiting_for: waiting_for(false),
             tenant_waits_for: waiting_for(true),

@@ -149,32 +149,31 @@ impl Query for ListVersionFiles {
     }
 }
 
-/// The jobs of the caller's environment with results that stand for files, each with whether it may get more results.
+/// The jobs of the caller's environment with results that stand for files, each with the number of its results once it
+/// has ended. A cancelled job may go on, and that number then grows.
 #[derive(Clone, Debug)]
 pub struct ListAnswerJobs;
 
 impl Query for ListAnswerJobs {
-    type Output = Vec<(JobId, bool)>;
+    type Output = Vec<(JobId, Option<u64>)>;
 
     /// A job of a past visit has ended, and that is all that this asks of it.
     fn lookup(&self, _: &Context<'_>) -> Option<Lookup> {
         None
     }
 
-    fn run(&self, cx: &Context<'_>) -> Result<Vec<(JobId, bool)>, CommandError> {
+    fn run(&self, cx: &Context<'_>) -> Result<Vec<(JobId, Option<u64>)>, CommandError> {
         let Some(env) = cx.env() else {
             return Ok(Vec::new());
         };
-        let is_live = |id| {
-            cx.state
-                .jobs
-                .get_in(env, id)
-                .is_some_and(|job| job.phase.is_live())
+        let results = |id| match cx.state.jobs.get_in(env, id) {
+            Some(job) => (!job.phase.is_live()).then_some(job.succeeded),
+            None => Some(0),
         };
         let jobs = cx
             .state
             .answer_jobs
             .range((env, JobId(0))..=(env, JobId(u64::MAX)));
-        Ok(jobs.map(|((_, id), ())| (*id, is_live(*id))).collect())
+        Ok(jobs.map(|((_, id), ())| (*id, results(*id))).collect())
     }
 }

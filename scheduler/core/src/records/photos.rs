@@ -1,5 +1,5 @@
 //! The URIs of consecutive photos, packed into one byte string. It is made once from what a client sent, then copied
-//! unchanged into the log and to disk.
+//! unchanged into the log and to disk. A task's row is kept as [a part of its URI](rebound_proto::input).
 //!
 //! The format is the length of each URI, as an unsigned integer of 4 bytes (little-endian), then all URIs without
 //! separators. So any URI is found without decoding those before it, and the URIs of consecutive photos are one
@@ -58,9 +58,14 @@ impl Photos {
         &self.packed
     }
 
-    /// All URIs, in order. The iterator ends early if the packed bytes are malformed.
+    /// All [inputs](rebound_proto::input), in order. The iterator ends early if the packed bytes are malformed.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
         self.slice(0, self.len()).iter()
+    }
+
+    /// The URIs of all inputs, without their rows. That of a task without a file is empty.
+    pub fn uris(&self) -> impl Iterator<Item = &str> {
+        self.iter().map(|input| rebound_proto::input::split(input).0)
     }
 
     /// The URI of one photo; `None` if there is no such photo or the bytes are malformed.

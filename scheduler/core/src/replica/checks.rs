@@ -9,7 +9,9 @@ use crate::state::access::Subject;
 use crate::state::work::documents::check_part;
 use crate::types::{SECOND, WorkerId};
 use crate::validate;
-use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, PUSH, RESUME, REVOCATION, VISITS};
+use crate::version::{
+    ACCESS, AUDIT, BULK, DOCUMENTS, JOB_MINUTES, MINUTES, PUSH, RESUME, REVOCATION, VISITS,
+};
 
 /// Ends the sentence "the cluster runs at version 7, and …" for something that needs a newer version.
 const NEW_FIELD: &str = "it knows all fields of this request";
@@ -28,6 +30,7 @@ impl Replica {
             _ if matches!(command, Command::SetSigningKey { .. }) => "it has links for browsers",
             _ if matches!(command, Command::Roll(_)) => "it can roll its servers",
             PUSH => "recognisers can be pushed",
+            BULK => "a cancelled job can go on",
             VISITS => "visits can be opened and closed",
             _ if matches!(command, Command::Visit(_)) => "visits can be moved and deleted",
             _ => "it takes this request",
@@ -36,6 +39,7 @@ impl Replica {
         self.must_run_at(added::since(command), NEW_FIELD)?;
         match command {
             Command::Document(part) => check_part(part),
+            Command::ResumeJob(resume) => validate::resume(resume, self.clock_now()),
             Command::Person { user, change } => change.check(user),
             Command::Visit(command) => command.check(),
             Command::Recogniser(command) => command.check(),
@@ -81,6 +85,9 @@ impl Replica {
     pub(super) fn check_version_of(&self, open: &Open) -> Result<(), CommandError> {
         if open.spec.minute.is_some() {
             self.must_run_at(JOB_MINUTES, "a job can say what time is worth")?;
+        }
+        if open.bulk.is_some() {
+            self.must_run_at(BULK, "a job can have rows, a destination and a limit on cost")?;
         }
         self.must_run_at(added::since(open), NEW_FIELD)
     }

@@ -4,7 +4,7 @@ use super::Replica;
 use super::cloud::only_observes;
 use crate::command::Command;
 use crate::leader::health::Round;
-use crate::leader::{fleet, may_assign_to, sleep};
+use crate::leader::{cost_limits, fleet, may_assign_to, sleep};
 use crate::limits::*;
 use crate::plan::capacity::mix;
 use crate::plan::fleet::MINUTE;
@@ -133,7 +133,8 @@ impl Replica {
         leader.round_wanted = true;
         let now = leader.clock.peek(self.now);
         leader.outcomes.tick(state, now);
-        let (frees, commands) = leader.health.tick(state, &leader.market, now);
+        let (frees, mut commands) = leader.health.tick(state, &leader.market, now);
+        commands.extend(cost_limits::stops(state, leader, now));
         leader.plan_wanted |= frees;
         commands.into_iter().for_each(|command| self.duty(command));
         self.hand_over_if_broken(now);

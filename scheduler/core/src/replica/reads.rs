@@ -7,8 +7,9 @@ use super::past::Waiter;
 use super::visit_watches::{VisitWatch, VisitWatches};
 use super::{Answer, Output, Replica};
 use crate::event::Event;
+use crate::limits::QUOTED_MAX;
 use crate::plan::Uncapped;
-use crate::query::{AnyQuery, Context, Freshness, GetJob, WatchVisit, uncapped_estimate};
+use crate::query::{AnyQuery, Context, Freshness, GetJob, GetQuote, WatchVisit, uncapped_estimate};
 use crate::reply::RequestError;
 use crate::state::past::Found;
 use crate::types::{Index, JobId, RequestId, Time};
@@ -222,12 +223,19 @@ impl Replica {
                 return self.reads.visit_watches.push(watch);
             }
         }
+        if let (Some(quote), Some(leader)) = (query.get::<GetQuote>(), &mut self.leader)
+            && let Some(demand) = quote.demand(&self.state, &environment)
+        {
+            leader.quoted.retain(|known| *known != demand);
+            leader.quoted.insert(0, demand);
+            leader.quoted.truncate(QUOTED_MAX);
+        }
         if may_wait
             && let Some(&GetJob { job: id, seen }) = query.get()
             && let Some(env) = self.state.environments.find(&environment)
             && let Some(job) = self.state.jobs.get_in(env, id)
         {
-            if job.changed <= seen && job.phase.is_live() {
+            if job.changed <= seen && (job.phase.is_live() || self.state.is_delivering(env, id, job)) {
                 self.reads
                     .watches
                     .entry(id)

@@ -188,7 +188,13 @@ impl Replica {
     fn command_for(&mut self, by: &Caller, request: Request) -> Result<Option<Command>, RequestError> {
         Ok(Some(match request {
             Request::Append { job, offset, photos } => {
-                validate::photos(&photos)?;
+                let spec = self
+                    .state
+                    .jobs
+                    .get(job)
+                    .and_then(|(_, job)| self.state.specs.get(job.spec));
+                // `apply` refuses an append to a job that does not exist.
+                validate::photos(&photos, spec.map_or(0, |spec| spec.row_bytes))?;
                 self.state.check_places(&by.environment, offset, &photos)?;
                 Command::Append { job, offset, photos }
             }

@@ -83,6 +83,11 @@ impl fmt::Display for RaftRole {
 }
 
 impl Replica {
+    /// The recognisers of the last quotes, each with its resources. The market must price them too.
+    pub fn quoted(&self) -> &[(String, crate::types::Resources)] {
+        self.leader.as_ref().map_or(&[], |leader| &leader.quoted)
+    }
+
     /// On a leader: the name of each worker that gets little or no work because of a fault, and the fault.
     pub fn unhealthy_workers(&self) -> impl Iterator<Item = (&str, String)> {
         self.state.workers.iter_live().filter_map(|(id, worker)| {

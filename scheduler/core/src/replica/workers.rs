@@ -46,6 +46,8 @@ impl Replica {
             *join = join.before_push();
         } else if self.state.version() < crate::version::VERSION_SPEEDS {
             *join = join.without_disk();
+        } else if self.state.version() < crate::version::BULK {
+            *join = join.before_bulk();
         }
         let alive = session
             .filter(|(cluster, _)| *cluster == self.config.cluster)

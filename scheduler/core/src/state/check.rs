@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 43] = [
+    pub const CHECKS: [Check; 44] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
@@ -74,6 +74,7 @@ impl State {
         (number::ANSWER_JOBS, "answer jobs", |state| {
             state.answer_jobs.check()
         }),
+        (number::BULK, "bulk jobs", State::check_bulk),
     ];
 
     /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.

@@ -43,5 +43,6 @@ pub const VERSION_CONTENTS: u8 = 54;
 pub const CHOICES: u8 = 55;
 pub const INSTALLED: u8 = 56;
 pub const ANSWER_JOBS: u8 = 57;
+pub const BULK: u8 = 58;
 /// No table in memory: the records of past visits. They lie behind all others, and a start does not read them.
 pub const PAST_RECORDS: u8 = 250;

@@ -21,7 +21,7 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 43] {
+    fn tables(&mut self) -> [&mut dyn Settles; 44] {
         [
             // First, since it keeps the changes from before a loan.
             &mut self.past,
@@ -67,6 +67,7 @@ impl State {
             &mut self.recognisers.choices,
             &mut self.recognisers.installed,
             &mut self.answer_jobs,
+            &mut self.bulk.table,
         ]
     }
 
@@ -116,6 +117,7 @@ impl State {
             self.recognisers.choices.digest(),
             self.recognisers.installed.digest(),
             self.answer_jobs.digest(),
+            self.bulk.table.digest(),
             self.past.tallies.digest(),
         ];
         let mut sum = Digest::default();
@@ -148,6 +150,7 @@ impl State {
         state.keys.reindex();
         let notes = state.jobs.table.take_notes();
         state.jobs.reindex(&notes);
+        state.bulk.reindex();
         state.runs.reindex();
         state.retries.reindex();
         state.workers.reindex();
@@ -229,6 +232,7 @@ impl State {
             number::CHOICES => self.recognisers.choices.load(key, value),
             number::INSTALLED => self.recognisers.installed.load(key, value),
             number::ANSWER_JOBS => self.answer_jobs.load(key, value),
+            number::BULK => self.bulk.table.load(key, value),
             _ => Err(corrupt("unknown table")),
         }
     }
@@ -278,5 +282,6 @@ impl State {
         self.recognisers.choices.dump(&mut each);
         self.recognisers.installed.dump(&mut each);
         self.answer_jobs.dump(&mut each);
+        self.bulk.table.dump(&mut each);
     }
 }

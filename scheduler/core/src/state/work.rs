@@ -2,6 +2,7 @@
 //! [`runs::Runs`]. `sessions` handles workers that join, drain, leave or are lost.
 
 pub(crate) mod assignment;
+pub mod bulk;
 pub mod documents;
 pub(crate) mod expiry;
 pub(crate) mod jobs;
@@ -13,6 +14,7 @@ pub mod past;
 pub(crate) mod reassignment;
 pub mod recognisers;
 pub(crate) mod requests;
+pub(crate) mod resume;
 pub(crate) mod retries;
 pub(crate) mod runs;
 pub(crate) mod sessions;

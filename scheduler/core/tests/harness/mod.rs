@@ -189,6 +189,7 @@ impl Run {
             digest: Vec::new(),
             concurrency: 0,
             resources: Default::default(),
+            inputs: None,
         };
         self.apply(Command::WorkerJoined(Box::new(Join {
             name: id.0.clone(),

@@ -511,6 +511,7 @@ fn join(name: u8, nonce: u64, slots: u32, shelf: bool) -> Join {
         digest: Vec::new(),
         concurrency: 0,
         resources: Default::default(),
+        inputs: None,
     };
     let mut recognisers = vec![recogniser("noop")];
     recognisers.extend(shelf.then(|| recogniser("shelf")));

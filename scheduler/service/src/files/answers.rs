@@ -15,13 +15,14 @@ use crate::backend::{Digest, NodeError};
 pub(super) async fn used(service: &FileService, environment: &str) -> Result<Vec<Digest>, NodeError> {
     let known = service.answer_files.get(environment, 0).unwrap_or_default();
     let (mut ended, mut all) = (BTreeMap::new(), Vec::new());
-    for (job, is_live) in service.documents.read(environment, ListAnswerJobs).await? {
-        let files = match known.get(&job.0).cloned() {
+    for (job, results) in service.documents.read(environment, ListAnswerJobs).await? {
+        let key = results.map(|results| (job.0, results));
+        let files = match key.and_then(|key| known.get(&key)).cloned() {
             Some(files) => files,
             None => of_job(service, environment, job).await?,
         };
         all.extend(&files);
-        ended.extend((!is_live).then_some((job.0, files)));
+        ended.extend(key.map(|key| (key, files)));
     }
     service
         .answer_files

@@ -118,6 +118,8 @@ fn each_role_has_its_calls() {
         "Jobs/Cancel",
         "Jobs/Close",
         "Jobs/Open",
+        "Jobs/Quote",
+        "Jobs/Resume",
     ];
     let operators = [
         "Access/Holders",

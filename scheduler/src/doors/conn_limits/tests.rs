@@ -62,6 +62,7 @@ async fn connect(address: &str) -> JobsClient<Channel> {
 async fn submit(client: &mut JobsClient<Channel>, bytes: usize) -> Status {
     let photos = vec![v1::Photo {
         uri: "x".repeat(bytes),
+        row: String::new(),
     }];
     let open = v1::OpenRequest {
         photos,

@@ -12,8 +12,7 @@ use rebound_core::types::TraceId;
 use rebound_proto::{RELAY_KEY, v1};
 use rebound_service::backend::Origin;
 use rebound_service::worker_logs::LogSink;
-use rebound_service::worker_starts::WorkerStarts;
-use rebound_service::{ApiError, CallContext, ErrorCode, Principal};
+use rebound_service::{ApiError, CallContext, ErrorCode, Principal, Service};
 use rebound_tls::{Proof, Who};
 use tonic::codegen::{Body, BoxFuture, Service as HttpService, StdError};
 use tonic::metadata::MetadataValue;
@@ -85,8 +84,7 @@ impl AgentStreams {
         let greeted = self.handle.hello(origin, asked, link.clone()).await;
         greeted.map_err(|refused| to_status(service.with_leader(refused.into())))?;
         let log = service.worker_logs.open(link.worker(), hello.name);
-        let starts = service.worker_starts.clone();
-        let listening = listen(self.handle.clone(), link.clone(), log, starts, incoming);
+        let listening = listen(self.handle.clone(), link.clone(), log, service.clone(), incoming);
         tokio::spawn(async move {
             telemetry::streams(1.0);
             listening.await;
@@ -154,9 +152,9 @@ impl AgentStreams {
     }
 }
 
-/// Passes an agent's messages to the replica, its log to `log`, and its times to `starts`, until either side ends
+/// Passes an agent's messages to the replica, its log to `log`, and what only memory keeps to the service, until either side ends
 /// the agent's stream.
-async fn listen<S>(handle: Handle, link: Arc<Link>, log: LogSink, starts: Arc<WorkerStarts>, mut incoming: S)
+async fn listen<S>(handle: Handle, link: Arc<Link>, log: LogSink, service: Arc<Service>, mut incoming: S)
 where
     S: Stream<Item = Result<v1::AgentMessage, Status>> + Send + Unpin,
 {
@@ -176,7 +174,13 @@ where
             Ok(Some(v1::AgentMessage {
                 body: Some(v1::agent_message::Body::Start(times)),
             })) => {
-                starts.record(worker, times);
+                service.worker_starts.record(worker, times);
+                continue;
+            }
+            Ok(Some(v1::AgentMessage {
+                body: Some(v1::agent_message::Body::Printed(printed)),
+            })) => {
+                service.running_logs.record(worker, &printed);
                 continue;
             }
             Ok(Some(message)) => agent::worker_message(message),

@@ -113,7 +113,10 @@ impl Galleries {
                 .photos
                 .iter()
                 .take(1)
-                .map(|uri| v1::Photo { uri: uri.to_owned() })
+                .map(|uri| v1::Photo {
+                    uri: uri.to_owned(),
+                    row: String::new(),
+                })
                 .collect(),
             close: true,
             ..Default::default()

@@ -57,6 +57,7 @@ impl<'a> Simulation<'a> {
                 digest: Vec::new(),
                 concurrency: 0,
                 resources: Default::default(),
+                inputs: None,
             })),
             version: "play".into(),
             up: instance.map_or(0, |one| self.now.saturating_sub(one.runs)),

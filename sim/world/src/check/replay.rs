@@ -9,6 +9,7 @@ use rebound_core::state::{Applied, State};
 use rebound_core::types::{Index, Term};
 use rebound_sim::model::Model;
 
+use super::parts::Parts;
 use super::recognisers::Recognisers;
 use super::rolls::Rolls;
 use super::sleep::Sleeps;
@@ -28,6 +29,7 @@ pub struct Replay {
     sleeps: Sleeps,
     rolls: Rolls,
     recognisers: Recognisers,
+    parts: Parts,
 }
 
 impl Replay {
@@ -61,6 +63,7 @@ impl Replay {
         self.sleeps.check(state, entry, &applied, night, &mut count)?;
         self.rolls.check(state, &entry.command, &applied)?;
         self.recognisers.check(state, entry, &applied, &mut count)?;
+        self.parts.check(&self.model, entry, &applied, &mut count)?;
         if let Some(loan) = loan {
             self.state.end_loan(loan);
         }

@@ -35,6 +35,8 @@ fn brought_by(command: &Command) -> u16 {
         run.is_excused || !run.steps.is_empty() || run.cause.is_some_and(|cause| cause > Cause::Dropped)
     };
     match command {
+        Command::ResumeJob(_) | Command::Bulk { .. } => 19,
+        Command::Open(open) if open.bulk.is_some() => 19,
         Command::SetMemory(_) => 18,
         Command::RecordResults { results, .. } if results.iter().any(is_of_blame) => 18,
         Command::Health(doubts) if doubts.0.values().any(|doubt| doubt.fault == Fault::Taken) => 18,

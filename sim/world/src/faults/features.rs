@@ -21,6 +21,8 @@ pub struct Features {
     pub night: Option<Night>,
     /// Versions of a recogniser are pushed, used and deleted.
     pub pushes: bool,
+    /// Bulk jobs are submitted, stopped, resumed and written to their destinations.
+    pub bulk: bool,
 }
 
 /// The minutes of each hour in which an environment does not work.
@@ -37,7 +39,7 @@ pub struct Night {
 }
 
 impl Features {
-    /// Draws the features. A cluster with spares gets no uploads or pushes, which would keep them running, and no sleep, which
+    /// Draws the features. A cluster with spares gets no uploads, pushes or bulk jobs, which would keep them running, and no sleep, which
     /// would end them.
     pub fn draw(rng: &mut Rng, tenants: &[Tenant], has_spares: bool) -> Features {
         Features {
@@ -51,6 +53,7 @@ impl Features {
                 waits: rng.chance(750_000),
             }),
             pushes: !has_spares && rng.chance(350_000),
+            bulk: !has_spares && rng.chance(350_000),
         }
     }
 }

@@ -128,6 +128,7 @@ impl World {
         } else {
             self.mend_versions();
         }
+        self.work_in_bulk(&mut self.command_rng.branch(&self.now.to_string()));
         self.schedule_after(POLL_INTERVAL, SimEvent::Operate);
     }
 

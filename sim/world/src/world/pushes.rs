@@ -35,6 +35,7 @@ fn push(number: u8, environment: &str, keeps_current: bool) -> Request {
             arch: None,
             sandbox: true,
             disk_mib: 0,
+            bulk: false,
         },
         bytes: 1 << 20,
         contents: Contents {

@@ -162,6 +162,7 @@ impl Log {
                 digest: Vec::new(),
                 concurrency: 0,
                 resources: Default::default(),
+                inputs: None,
             }],
             version: String::new(),
             up: 0,

@@ -112,6 +112,7 @@ impl Photos {
         (first..first + count)
             .map(|number| Photo {
                 uri: self.uri(number),
+                row: String::new(),
             })
             .collect()
     }

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 #[derive(Serialize, ToSchema)]
 pub(super) struct Job {
     id: String,
-    /// `open`, `waiting`, `running`, `done` or `cancelled`. The last two are final.
+    /// `open`, `waiting`, `running`, `done` or `cancelled`. The last two are final, unless a cancelled job is resumed.
     state: &'static str,
     /// Number of photos. Each is waiting, running, succeeded, failed or cancelled.
     photos: u64,
@@ -46,9 +46,13 @@ pub(super) struct TaskResult {
     /// The photo's place in its job, from 0.
     task: u64,
     url: String,
+    /// The task's row, if its job has columns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    row: Option<Value>,
     /// `succeeded` or `failed`.
     outcome: &'static str,
     /// The recogniser's answer, if the photo succeeded. A large or binary one is `{answer_file, bytes, content_type}`.
+    /// A file inside of JSON also has its `offset` in the answer's file.
     output: Option<Value>,
     /// The first eight hex digits of the digest of the recogniser that made it, if that is known.
     version: Option<String>,
@@ -65,6 +69,7 @@ impl From<ResultView> for TaskResult {
         TaskResult {
             task: view.task,
             url: view.uri,
+            row: view.row,
             outcome: view.outcome,
             output: view.output,
             version: view.version,
@@ -96,6 +101,19 @@ pub(super) struct Task {
     result: Option<TaskResult>,
     /// For each attempt during which the recogniser printed something, the end of that.
     logs: Vec<String>,
+    /// What the latest attempt has printed while it ran, if that took over a second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    running_log: Option<RunningLog>,
+}
+
+/// The last 64 KiB that an attempt has printed.
+#[derive(Serialize, ToSchema)]
+struct RunningLog {
+    /// Differs for each attempt, and for each leader.
+    attempt: String,
+    /// How many bytes came before `text`.
+    start: u64,
+    text: String,
 }
 
 /// An attempt that failed, was lost or was taken back.
@@ -109,6 +127,11 @@ struct TaskAttempt {
 impl From<v1::TaskReply> for Task {
     fn from(mut task: v1::TaskReply) -> Task {
         let logs = task.logs.drain(..).map(|log| log.text).collect();
+        let running_log = task.running_log.take().map(|log| RunningLog {
+            attempt: log.attempt.to_string(),
+            start: log.start,
+            text: log.text,
+        });
         let view = TaskView::from(task);
         let attempts = view.attempts_made.into_iter().map(|attempt| TaskAttempt {
             cause: attempt.cause.map(str::to_owned),
@@ -122,6 +145,7 @@ impl From<v1::TaskReply> for Task {
             attempts: attempts.collect(),
             result: view.result.map(TaskResult::from),
             logs,
+            running_log,
         }
     }
 }

@@ -13,8 +13,16 @@ use crate::records::rows::StoredOutput;
 use crate::records::{AttemptRecord, LogRecord, ResultRecord};
 use crate::types::{MILLISECOND, Time, WorkerId};
 
+/// The URI and the row of an input. One without a row is not copied.
+fn split(mut input: String) -> (String, String) {
+    let (uri, row) = rebound_proto::input::split(&input);
+    let (uri, row) = (uri.len(), row.to_owned());
+    input.truncate(uri);
+    (input, row)
+}
+
 /// The protobuf message of a task's final result. Its output stays compressed only for a caller that accepts that.
-pub fn result(task: u64, uri: String, record: ResultRecord, accepts_compressed: bool) -> v1::TaskResult {
+pub fn result(task: u64, input: String, record: ResultRecord, accepts_compressed: bool) -> v1::TaskResult {
     let (output, compressed_output) = match record.output {
         StoredOutput::Compressed(frame) if accepts_compressed => (Bytes::new(), frame),
         StoredOutput::Plain(output) => (output, Bytes::new()),
@@ -25,9 +33,11 @@ pub fn result(task: u64, uri: String, record: ResultRecord, accepts_compressed: 
     } else {
         v1::Outcome::Failed
     };
+    let (uri, row) = split(input);
     v1::TaskResult {
         task,
         uri,
+        row,
         outcome: outcome.into(),
         cause: cause_out(record.cause).into(),
         output,
@@ -44,7 +54,7 @@ pub fn result(task: u64, uri: String, record: ResultRecord, accepts_compressed: 
 /// The protobuf message with everything about one task.
 pub fn task(
     view: &TaskView,
-    uri: String,
+    input: String,
     record: Option<ResultRecord>,
     attempts: Vec<AttemptRecord>,
 ) -> v1::TaskReply {
@@ -60,17 +70,20 @@ pub fn task(
     let last = record.as_ref().and_then(|record| record.cause);
     let (lost, failed) = last.map_or((0, 0), |cause| if cause.is_loss() { (1, 0) } else { (0, 1) });
     let died = u32::from(last.is_some_and(|cause| cause.is_death() || cause == Cause::Quarantined));
+    let (uri, row) = split(input.clone());
     v1::TaskReply {
         job: view.job.0,
         task: view.task,
-        uri: uri.clone(),
+        uri,
+        row,
+        running_log: None,
         state: view.state.to_string(),
         given: view.assignment.map_or(0, |(fence, _)| fence.0),
         worker: view.assignment.map_or(0, |(_, worker)| worker.0),
         attempts: view.attempts + failed,
         losses: view.losses + lost,
         not_before_us: time_out(view.not_before),
-        result: record.map(|record| result(view.task, uri, record, false)),
+        result: record.map(|record| result(view.task, input, record, false)),
         attempts_made: attempts.collect(),
         deaths: view.deaths + died,
         logs: Vec::new(),

@@ -19,7 +19,7 @@ use crate::state::work::workers::SessionState;
 use crate::types::{EnvId, InstanceId, MicroUsd, Pool, SpecId, Time, WorkerId};
 
 /// Assumed time in µs for one photo in one slot of a machine that was never measured: one second.
-const UNMEASURED: u64 = crate::types::SECOND;
+pub(super) const UNMEASURED: u64 = crate::types::SECOND;
 
 /// Builds the buying policy's view of the machines and of the unfinished photos. Returns `None` if the policy is off.
 pub fn fleet<'a>(
@@ -125,7 +125,7 @@ fn expected(state: &State, now: Time, market: &MarketView) -> Vec<Expected> {
 }
 
 /// Where photos in the region `home` may be read.
-fn locality(state: &State, env: EnvId, home: &str, is_upload: bool) -> Locality {
+pub(super) fn locality(state: &State, env: EnvId, home: &str, is_upload: bool) -> Locality {
     let regions = if is_upload && !home.is_empty() && state.keeps_uploads(env) {
         vec![home.to_owned()]
     } else {
@@ -195,7 +195,7 @@ fn forecasts(state: &State, now: Time, control: &Control) -> Vec<Forecast> {
 
 /// For each environment that has or expects work, and a daily limit on money: the millionths of USD that are left for further
 /// machines today.
-fn left(state: &State, now: Time, needs: &[Need], expected: &[Expected]) -> BTreeMap<EnvId, u64> {
+pub(super) fn left(state: &State, now: Time, needs: &[Need], expected: &[Expected]) -> BTreeMap<EnvId, u64> {
     let all = needs
         .iter()
         .map(|need| need.env)
@@ -206,7 +206,7 @@ fn left(state: &State, now: Time, needs: &[Need], expected: &[Expected]) -> BTre
 
 /// What finishing a thousand photos one minute sooner is worth, for each environment that has work and sets this value
 /// itself.
-fn minutes(state: &State, needs: &[Need]) -> BTreeMap<EnvId, MicroUsd> {
+pub(super) fn minutes(state: &State, needs: &[Need]) -> BTreeMap<EnvId, MicroUsd> {
     let minute = |need: &Need| Some((need.env, state.rule(need.env)?.minute?));
     needs.iter().filter_map(minute).collect()
 }

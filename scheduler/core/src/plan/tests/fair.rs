@@ -48,6 +48,7 @@ impl Harness {
                     digest: Vec::new(),
                     concurrency: 0,
                     resources: Default::default(),
+                    inputs: None,
                 }],
                 version: String::new(),
                 up: 0,

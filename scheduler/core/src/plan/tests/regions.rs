@@ -22,6 +22,7 @@ pub(super) fn join(log: &mut Log, region: &str, slots: u32) -> WorkerId {
             digest: Vec::new(),
             concurrency: 0,
             resources: Default::default(),
+            inputs: None,
         }],
         version: String::new(),
         up: 0,

@@ -30,6 +30,7 @@ fn urgent_slow_photos_find_room_on_a_worker_that_is_busy_with_quick_ones() {
         digest: Vec::new(),
         concurrency: 0,
         resources: Default::default(),
+        inputs: None,
     };
     let joined = log.apply(Command::WorkerJoined(Box::new(Join {
         name: "w".into(),
@@ -113,6 +114,7 @@ fn photos_that_wait_for_their_source_keep_no_others_away() {
             digest: Vec::new(),
             concurrency: 0,
             resources: Default::default(),
+            inputs: None,
         }],
         version: String::new(),
         up: 0,

@@ -35,6 +35,7 @@ impl Shop {
                     digest: Vec::new(),
                     concurrency: 0,
                     resources: Default::default(),
+                    inputs: None,
                 }],
                 version: String::new(),
                 up: 0,

@@ -1,6 +1,6 @@
 //! Environments (tenants): their task counts, limits and costs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
@@ -83,6 +83,9 @@ pub struct Environment {
     /// The memory that its recognisers have turned out to need.
     #[serde(with = "Added::<18, 5>")]
     pub(crate) memory: BTreeMap<String, LearntMemory>,
+    /// The places below which its jobs may have their destination. Each ends with `/`.
+    #[serde(with = "Added::<19, 11>")]
+    pub results: BTreeSet<String>,
 }
 
 /// The recogniser of visits if neither they nor their environment name one.
@@ -175,6 +178,7 @@ impl Environments {
             totals: Totals::default(),
             visit_terms: VisitTerms::default(),
             memory: BTreeMap::new(),
+            results: Default::default(),
         };
         self.table.insert(id, environment);
         self.by_name.insert(name.to_owned(), id);
@@ -341,7 +345,9 @@ impl State {
             what: "environments",
         };
         self.check_new_places(change)?;
+        let results = self.result_places_after(change)?;
         let id = self.environments.named(&change.name).ok_or(too_many)?;
+        self.environments.get_mut(id).results = results;
         self.change_places(id, change);
         if let Some(recogniser) = &change.recogniser {
             self.environments.get_mut(id).recogniser.clone_from(recogniser);

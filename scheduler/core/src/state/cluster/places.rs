@@ -1,9 +1,11 @@
 //! Which environment may use which [places](crate::place) of photos. Start with [`State::check_places`].
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::command::SetQuota;
-use crate::limits::{PLACE_BYTES_MAX, PLACES_MAX};
+use crate::limits::{PLACE_BYTES_MAX, PLACES_MAX, RESULT_PLACES_MAX};
 use crate::place::{Location, Place};
 use crate::records::photos::Photos;
 use crate::reply::CommandError;
@@ -49,8 +51,9 @@ impl State {
         }
         let env = self.environments.find(environment);
         // The URI of an upload names no environment, so it is always one of the job's own.
-        let is_elsewhere = |(_, uri): &(u64, &str)| !uri.starts_with(rebound_proto::UploadUri::PREFIX);
-        for (at, uri) in (0u64..).zip(photos.iter()).filter(is_elsewhere) {
+        let is_elsewhere =
+            |(_, uri): &(u64, &str)| !uri.is_empty() && !uri.starts_with(rebound_proto::UploadUri::PREFIX);
+        for (at, uri) in (0u64..).zip(photos.uris()).filter(is_elsewhere) {
             let location = Location::of(uri);
             let owner = location.as_ref().and_then(|one| self.owner_of(&one.key));
             let may_stray =
@@ -132,6 +135,32 @@ impl State {
             }),
             None => Ok(()),
         }
+    }
+
+    /// The places for results that an environment has after a change.
+    pub(crate) fn result_places_after(&self, change: &SetQuota) -> Result<BTreeSet<String>, CommandError> {
+        let known = self
+            .environments
+            .find(&change.name)
+            .and_then(|env| self.environments.get(env));
+        let mut places = known
+            .map(|environment| environment.results.clone())
+            .unwrap_or_default();
+        for place in &change.remove_results {
+            if !places.remove(place) {
+                let what = format!("place {place} for results of environment {}", change.name);
+                return Err(CommandError::Missing { what });
+            }
+        }
+        places.extend(change.add_results.iter().cloned());
+        if places.len() > RESULT_PLACES_MAX {
+            return Err(CommandError::TooMany {
+                field: "add_results",
+                limit: RESULT_PLACES_MAX as u64,
+                what: "places for an environment's results",
+            });
+        }
+        Ok(places)
     }
 
     /// Applies what [`Self::check_new_places`] has accepted.

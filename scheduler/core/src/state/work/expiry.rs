@@ -121,6 +121,7 @@ impl State {
         *rows = rows.saturating_sub(1 + pages);
         self.specs.release(env, job.spec);
         self.answer_jobs.remove(&(env, id));
+        self.bulk.remove(env, id);
         let mut counts = self.environments.counts_mut(env);
         counts.succeeded -= job.succeeded;
         counts.failed -= job.failed;
@@ -266,6 +267,7 @@ mod tests {
                 digest: Vec::new(),
                 concurrency: 0,
                 resources: Default::default(),
+                inputs: None,
             }],
             version: String::new(),
             up: 0,

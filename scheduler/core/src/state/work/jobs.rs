@@ -19,6 +19,7 @@ mod backlog;
 mod check;
 mod costs;
 mod index;
+mod reopen;
 
 use backlog::{Backlog, add_to};
 pub(crate) use index::JobNote;

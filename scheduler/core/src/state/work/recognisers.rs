@@ -14,7 +14,7 @@ use crate::records::Added;
 use crate::records::table::Table;
 use crate::reply::CommandError;
 use crate::state::State;
-use crate::types::{EnvId, JobId, Platform, Resources, SECOND, Time};
+use crate::types::{EnvId, Inputs, JobId, Platform, Resources, SECOND, Time};
 
 mod commands;
 mod trials;
@@ -71,6 +71,9 @@ pub struct Version {
     /// How long a photo took on the pusher's machine, in µs; 0: not measured.
     #[serde(with = "Added::<17, 3>")]
     pub photo_us: u64,
+    /// What its manifest says that it takes.
+    #[serde(with = "Added::<19, 4>")]
+    pub inputs: Inputs,
 }
 
 /// Whether a version gets photos.
@@ -153,11 +156,13 @@ pub struct Choice {
 }
 
 /// What the manifest of an installed recogniser says, by the last worker that has joined with it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Installed {
     resources: Resources,
     concurrency: u32,
     offered: Time,
+    #[serde(with = "Added::<19, 5>")]
+    inputs: Inputs,
 }
 
 /// All that the cluster knows of recognisers.
@@ -279,6 +284,38 @@ impl Recognisers {
         pushed.or_else(installed).unwrap_or_default()
     }
 
+    /// What the manifest of a spec's recogniser says that it takes.
+    pub(crate) fn inputs_of(&self, spec: &Spec) -> Inputs {
+        match spec.pushed {
+            Some(pushed) => self.get(&pushed.version)?.inputs.clone(),
+            None => self.installed.get(&spec.name().to_owned())?.inputs.clone(),
+        }
+    }
+
+    /// What a job has asked for to get this spec: without what came from a manifest or from the cluster.
+    pub(crate) fn asked_for(&self, spec: &Spec) -> Spec {
+        let usual = match spec.pushed {
+            Some(pushed) => self.get(&pushed.version).map(|version| version.resources),
+            None => self
+                .installed
+                .get(&spec.name().to_owned())
+                .map(|known| known.resources),
+        };
+        let (usual, own) = (usual.unwrap_or_default(), spec.resources);
+        let stated = |own: u32, usual: u32| if own == usual { 0 } else { own };
+        Spec {
+            resources: Resources {
+                milli_cpu: stated(own.milli_cpu, usual.milli_cpu),
+                memory_mib: stated(own.memory_mib, usual.memory_mib),
+                gpus: stated(own.gpus, usual.gpus),
+            },
+            held_until: None,
+            concurrency: 0,
+            pushed: None,
+            ..spec.clone()
+        }
+    }
+
     /// False while the spec's photos must wait for their version's trial, or that has failed.
     pub fn gets_photos(&self, spec: &Spec) -> bool {
         let is_ready = |id| {
@@ -297,6 +334,7 @@ impl Recognisers {
                 resources: recogniser.resources,
                 concurrency: recogniser.concurrency,
                 offered: at,
+                inputs: recogniser.inputs.clone(),
             };
             self.installed.insert(recogniser.name.clone(), installed);
             if self.installed.len() > INSTALLED_KEPT {

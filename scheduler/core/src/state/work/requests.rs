@@ -8,7 +8,7 @@ use super::keys::{Hash, hash};
 use super::visits::{TODAY_LABEL, VISIT_LABEL, label};
 use crate::command::{Deadline, Inherit, Open, Spec};
 use crate::event::Fact;
-use crate::limits::{APPENDS_PER_JOB_MAX, SPECS_MAX};
+use crate::limits::{APPENDS_PER_JOB_MAX, BULK_APPENDS_MAX, BULK_TASKS_MAX, SPECS_MAX, TASKS_PER_JOB_MAX};
 use crate::records::key::photos_key;
 use crate::records::photos::Photos;
 use crate::records::table::encode;
@@ -43,7 +43,8 @@ impl State {
     ) -> Result<Reply, CommandError> {
         let settings = &self.meta().settings;
         let (open_for, jobs_max) = (settings.open_for, settings.jobs_max);
-        let tasks_max = settings.tasks_per_job_max;
+        let total = open.bulk.as_ref().map_or(0, |bulk| bulk.total);
+        let tasks_max = self.tasks_max(total > 0);
         if self.jobs.len() as u64 + self.past.sum(|past| past.jobs) >= jobs_max {
             return Err(CommandError::TooMany {
                 field: "jobs",
@@ -51,7 +52,7 @@ impl State {
                 what: "jobs in a cluster",
             });
         }
-        if open.photos.len() > tasks_max {
+        if open.photos.len().max(total) > tasks_max {
             return Err(CommandError::TooMany {
                 field: "photos",
                 limit: tasks_max,
@@ -62,6 +63,12 @@ impl State {
             return Err(CommandError::Invalid {
                 field: "photos",
                 why: "a job has at least one photo".into(),
+            });
+        }
+        if total > 0 && (open.photos.len() > total || open.close && open.photos.len() < total) {
+            return Err(CommandError::WrongTotal {
+                have: open.photos.len(),
+                said: total,
             });
         }
         let visit = self.visit_for(env, &open.labels, context.at)?;
@@ -75,7 +82,7 @@ impl State {
             |spec| Ok(Cow::Owned(spec)),
         )?;
         self.check_job_quota(env)?;
-        self.check_photo_quota(env, open.photos.len())?;
+        self.check_photo_quota(env, open.photos.len().max(total))?;
         let bytes = bytes_of_job(open);
         self.check_cluster_limits(open.photos.len(), bytes + bytes_of(&open.photos))?;
         if !open.key.is_empty() {
@@ -108,7 +115,8 @@ impl State {
             priority,
             deadline: deadline.after_hold(context.at, held_until),
             deadline_in: match deadline {
-                Deadline::In(us) if !open.close => Some(us),
+                // A job that states its total is one submission, and has one deadline.
+                Deadline::In(us) if !open.close && total == 0 => Some(us),
                 _ => None,
             },
             late_to: 0,
@@ -132,6 +140,9 @@ impl State {
         };
         self.jobs.insert(env, id, job);
         self.jobs.add_live_bytes(env, id, bytes);
+        if let Some(terms) = &open.bulk {
+            self.bulk.insert(env, id, (**terms).clone());
+        }
         self.environments.count_job(env, true);
         self.join_visit(context, env, id, visit);
         if let Some(version) = version {
@@ -256,7 +267,8 @@ impl State {
     ) -> Result<Reply, CommandError> {
         well_formed_photos(photos)?;
         let env = self.own_job(context, id)?;
-        let tasks_max = self.meta().settings.tasks_per_job_max;
+        let total = self.bulk.total(env, id);
+        let tasks_max = total.unwrap_or(self.tasks_max(false));
         let job = self.jobs.get_in(env, id).expect("just found");
         if offset < job.tasks {
             return self.appended_before(env, id, offset, photos);
@@ -282,8 +294,9 @@ impl State {
                 what: "photos in a job",
             });
         }
-        if job.appends >= APPENDS_PER_JOB_MAX {
-            let limit = u64::from(APPENDS_PER_JOB_MAX);
+        let appends_max = total.map_or(APPENDS_PER_JOB_MAX, |_| BULK_APPENDS_MAX);
+        if job.appends >= appends_max {
+            let limit = u64::from(appends_max);
             return Err(CommandError::TooMany {
                 field: "photos",
                 limit,
@@ -293,6 +306,10 @@ impl State {
         self.check_photo_quota(env, photos.len())?;
         self.check_cluster_limits(photos.len(), bytes_of(photos))?;
         self.add_photos(context, env, id, photos);
+        if total.is_some() {
+            let until = Time(context.at.0.saturating_add(self.meta().settings.open_for));
+            self.jobs.keep_open(env, id, until);
+        }
         self.requeue(env, id);
         Ok(Reply::Appended {
             next_offset: offset + photos.len(),
@@ -364,6 +381,9 @@ impl State {
                 said: total,
             });
         }
+        if let Some(said) = self.bulk.total(env, id).filter(|said| *said != total) {
+            return Err(CommandError::WrongTotal { have: total, said });
+        }
         match job.phase {
             Phase::Open => self.close_now(context, env, id, false),
             Phase::Closed | Phase::Done => {}
@@ -386,7 +406,12 @@ impl State {
             });
         };
         if job.phase == Phase::Open && job.close_at <= context.at {
-            self.close_now(context, env, id, true);
+            // A job that lacks tasks must not look complete.
+            if self.bulk.total(env, id).is_some_and(|total| job.tasks < total) {
+                self.cancel_now(context, env, id);
+            } else {
+                self.close_now(context, env, id, true);
+            }
         }
         Ok(Reply::Done)
     }
@@ -411,17 +436,22 @@ impl State {
             self.environments.count_job(env, false);
             self.jobs.remove_live_bytes(env, id);
             context.emit(env, Some(id), Fact::JobDone { succeeded, failed });
+            self.bulk.job_ended(env, id);
             self.visit_job_ended(env, id);
         }
     }
 
     pub(crate) fn cancel(&mut self, context: &mut Context, id: JobId) -> Result<Reply, CommandError> {
         let env = self.own_job(context, id)?;
-        let job = self.jobs.get_in(env, id).expect("just found");
-        if !job.phase.is_live() {
-            return Ok(Reply::Job { job: id });
+        if self.jobs.get_in(env, id).is_some_and(|job| job.phase.is_live()) {
+            self.cancel_now(context, env, id);
         }
-        let tasks = job.tasks;
+        Ok(Reply::Job { job: id })
+    }
+
+    /// Cancels a live job.
+    pub(super) fn cancel_now(&mut self, context: &mut Context, env: EnvId, id: JobId) {
+        let tasks = self.jobs.get_in(env, id).expect("a live job").tasks;
         for (key, _) in self.runs.of_job(env, id) {
             self.runs.remove(key);
         }
@@ -441,6 +471,7 @@ impl State {
         counts.cancelled += waiting + given;
         drop(counts);
         self.requeue(env, id);
+        self.bulk.job_ended(env, id);
         self.visit_job_ended(env, id);
         self.judge_trial(context, env, id, None);
         context.emit(
@@ -450,7 +481,14 @@ impl State {
                 unended: waiting + given,
             },
         );
-        Ok(Reply::Job { job: id })
+    }
+
+    /// The most tasks that a job may have. One that states its total may have more than the setting's highest value.
+    pub(crate) fn tasks_max(&self, states_total: bool) -> u64 {
+        match self.meta().settings.tasks_per_job_max {
+            TASKS_PER_JOB_MAX if states_total => BULK_TASKS_MAX,
+            set => set,
+        }
     }
 }
 

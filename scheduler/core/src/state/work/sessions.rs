@@ -24,6 +24,7 @@ impl State {
             // A worker that joined before the cluster knew of pushed versions now says what it offers to them.
             if [
                 join.clone(),
+                join.clone().before_bulk(),
                 join.clone().without_disk(),
                 join.clone().before_push(),
             ]

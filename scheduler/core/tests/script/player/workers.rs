@@ -127,6 +127,7 @@ fn hello(stage: &mut Stage, command: &Command) -> Played {
                 digest: Vec::new(),
                 concurrency: 0,
                 resources: Default::default(),
+                inputs: None,
             })
             .collect(),
         version: "test".into(),

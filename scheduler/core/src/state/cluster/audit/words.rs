@@ -8,6 +8,7 @@ use super::AuditRecord;
 use crate::command::{AuditedCall, Command, Part, SetQuota};
 use crate::reply::{CommandError, Reply};
 use crate::state::State;
+use crate::state::bulk::BulkStep;
 use crate::state::cluster::access::{PersonChange, Purpose, Revocation, Role, Subject, secret_id};
 use crate::state::cluster::rolls::RollCommand;
 use crate::state::work::uploads::UploadCommand;
@@ -35,7 +36,15 @@ pub(super) fn of(
                 _ => "a job".to_owned(),
             };
             let photos = open.photos.len();
-            ("job.open", format!("{job}, \"{}\", photos: {photos}", open.name))
+            let destination = open.bulk.as_ref().map(|bulk| &*bulk.destination);
+            let to = destination
+                .filter(|to| !to.is_empty())
+                .map(|to| format!(", results to {to}"));
+            let to = to.unwrap_or_default();
+            (
+                "job.open",
+                format!("{job}, \"{}\", photos: {photos}{to}", open.name),
+            )
         }
         Command::Append { job, offset, photos } => {
             let photos = photos.len();
@@ -46,6 +55,12 @@ pub(super) fn of(
         }
         Command::Close { job, total, .. } => ("job.close", format!("job {}, photos: {total}", job.0)),
         Command::Cancel { job } => ("job.cancel", format!("job {}", job.0)),
+        Command::ResumeJob(resume) => ("job.resume", format!("job {}", resume.job.0)),
+        Command::Bulk {
+            job,
+            step: BulkStep::StopAtLimit { .. },
+        } => ("job.cancel", format!("job {}, at its limit on cost", job.0)),
+        Command::Bulk { .. } => return None,
         Command::WorkerJoined(join) => ("worker.join", format!("worker {}", join.name)),
         Command::WorkerDrain { worker: id } => ("worker.drain", worker(*id)),
         Command::WorkerResume { worker: id } => ("worker.resume", worker(*id)),
@@ -297,6 +312,8 @@ fn limits(change: &SetQuota) -> String {
         recogniser,
         visit_priority,
         visit_deadline,
+        add_results,
+        remove_results,
     } = change;
     let changes = [
         ("weight", weight.map(u64::from)),
@@ -318,6 +335,12 @@ fn limits(change: &SetQuota) -> String {
             remove_places
                 .iter()
                 .map(|place| format!("no photos in {}", place.uri)),
+        )
+        .chain(add_results.iter().map(|place| format!("results in {place}")))
+        .chain(
+            remove_results
+                .iter()
+                .map(|place| format!("no results in {place}")),
         );
     format!("environment {name}: {}", changes.collect::<Vec<_>>().join(", "))
 }

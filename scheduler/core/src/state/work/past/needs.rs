@@ -80,6 +80,8 @@ impl State {
                 | Command::Close { .. }
                 | Command::CloseExpired { .. }
                 | Command::Cancel { .. }
+                | Command::ResumeJob(_)
+                | Command::Bulk { .. }
                 | Command::WorkerJoined(_)
                 | Command::WorkerLost { .. }
                 | Command::WorkerDrain { .. }

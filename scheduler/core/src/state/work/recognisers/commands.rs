@@ -50,6 +50,9 @@ pub struct NewVersion {
     /// How long a photo took on the pusher's machine, in µs; 0: not measured.
     #[serde(with = "Added::<17, 2>")]
     pub photo_us: u64,
+    /// What its manifest says that it takes.
+    #[serde(with = "Added::<19, 3>")]
+    pub inputs: crate::types::Inputs,
 }
 
 impl NewVersion {
@@ -236,6 +239,7 @@ impl State {
             photos: 0,
             cost: 0,
             photo_us: 0,
+            inputs: new.inputs.clone(),
         })
     }
 
