@@ -271,6 +271,19 @@ fn a_row_keeps_its_columns_and_needs_no_file() {
             .unwrap_err()
             .starts_with("t.csv:3: has no file")
     );
+    let commented = read("t.jsonl", "// saved today\n{\"n\": 1}\n", Some(&[]));
+    assert!(commented.unwrap_err().starts_with("t.jsonl:1: is no row in JSON"));
+    let (_, notes) = tasks_of(
+        &[("t.csv", "a,n\nx,1\ny,n/a\nz,2\n")],
+        "t.csv",
+        Some(&[]),
+        Rows::Kept,
+    )
+    .unwrap();
+    assert!(
+        notes[1].starts_with("Warning: t.csv: the numbers of `n` stay text"),
+        "{notes:?}"
+    );
 }
 
 #[test]

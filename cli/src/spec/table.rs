@@ -107,12 +107,12 @@ impl PhotoCollector {
                     }
                 }
             }
-            Shape::Header { .. } => self.add_table(listing, &open(Format::Csv)?),
+            Shape::Header { .. } => self.add_table(listing, &open(named.unwrap_or(Format::Csv))?),
             Shape::Lines(first)
                 if takes_no_files
                     || ((named.is_some() || self.needs_rows()) && !self.begins_with_file(listing, first)) =>
             {
-                self.add_table(listing, &open(Format::Csv)?)
+                self.add_table(listing, &open(named.unwrap_or(Format::Csv))?)
             }
             Shape::Lines(_) | Shape::Paths => self.add_list(listing),
         }
@@ -190,6 +190,9 @@ impl PhotoCollector {
         // A result must lead back to its row, also when a later job has only some of the rows.
         let is_numbered = file.is_none() && !names.iter().any(|name| name.eq_ignore_ascii_case("id"));
         if has_rows {
+            for warning in &table.warnings {
+                self.note(format!("Warning: {warning}."));
+            }
             if !self.tasks.columns.is_empty() && is_numbered != self.tasks.is_numbered {
                 return Err(listing.error(
                     0,

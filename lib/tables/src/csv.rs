@@ -1,13 +1,14 @@
 //! Tables of text with a separator between the cells. Start with [`open`].
 
+mod cells;
 mod records;
 
 use std::path::Path;
 
 use rebound_text::error::FileError;
 
-use crate::kinds::{Seen, is_float};
 use crate::{Column, Kind, NULL, Table, Take, column, quoted, text};
+use cells::Cells;
 use records::{Record, Records, Syntax};
 
 /// If several fit the header and the rows, the one that gives most columns counts, and else the last of these.
@@ -16,6 +17,8 @@ const SEPARATORS: [char; 4] = ['|', ',', ';', '\t'];
 const NO_SEPARATOR: char = '\0';
 /// Most rows that may stand above the header, such as the title of an export.
 const ABOVE_MAX: usize = 20;
+/// How spreadsheets begin a last row with sums.
+const TOTALS: [&str; 5] = ["total", "totals", "grand total", "sum", "summe"];
 
 /// How one file is written.
 #[derive(Debug)]
@@ -25,34 +28,30 @@ pub(crate) struct Dialect {
     header: u64,
 }
 
-/// Finds the dialect and the columns.
-pub(crate) fn open(name: &str, path: &Path) -> Result<(Vec<Column>, Dialect), FileError> {
+/// Finds the dialect and the columns, with warnings about what its author may have meant otherwise.
+pub(crate) fn open(name: &str, path: &Path) -> Result<(Vec<Column>, Dialect, Vec<String>), FileError> {
     let beginning = text::beginning(path).map_err(|error| text::unreadable(name, error))?;
     let (dialect, names) = sniff(name, &beginning)?;
-    let mut seen = vec![(Seen::default(), Marks::default()); names.len()];
+    let (mut seen, mut total) = (vec![Cells::default(); names.len()], None);
     each_row::<FileError>(name, path, &dialect, names.len(), |row| {
-        for ((seen, marks), cell) in seen.iter_mut().zip(&row.cells) {
-            let cell = cell.trim();
-            match marks.note(cell, dialect.syntax.separator) {
-                Some(number) => seen.cell(&number),
-                None if cell.is_empty() => {}
-                None => seen.cell(cell),
-            }
+        for (cells, cell) in seen.iter_mut().zip(&row.cells) {
+            cells.note(row.line, cell.trim(), dialect.syntax.separator);
         }
+        let is_label = |label: &&str| row.cells[0].trim().eq_ignore_ascii_case(label);
+        total = TOTALS.iter().any(is_label).then_some(row.line);
         Ok(())
     })?;
-    let kind = |(seen, marks): (Seen, Marks)| {
-        if marks.is_ambiguous() {
-            Kind::Text
-        } else {
-            seen.kind(Kind::Text)
-        }
-    };
-    let columns = names
-        .iter()
-        .zip(seen)
-        .map(|(name, seen)| column(name, kind(seen)));
-    Ok((columns.collect(), dialect))
+    let columns = names.iter().zip(&seen);
+    let texts = columns.clone().filter_map(|(column, cells)| {
+        Some(format!(
+            "{name}: the numbers of `{column}` stay text: {}",
+            cells.doubt()?
+        ))
+    });
+    let total = total.map(|line| format!("{name}:{line}: looks like a total, but is a task too"));
+    let warnings = texts.chain(total).collect();
+    let columns = columns.map(|(name, cells)| column(name, cells.kind()));
+    Ok((columns.collect(), dialect, warnings))
 }
 
 pub(crate) fn read<E: From<FileError>>(
@@ -73,42 +72,6 @@ pub(crate) fn read<E: From<FileError>>(
             &Vec::from_iter(table.columns.iter().zip(&row.cells).map(value)),
         )
     })
-}
-
-/// The decimal marks of a column's numbers, in a table whose separator leaves both open.
-#[derive(Clone, Copy, Default)]
-struct Marks {
-    points: bool,
-    commas: bool,
-    /// Some number cannot be read as one with thousands, as `1.234` can.
-    is_decimal: bool,
-}
-
-impl Marks {
-    /// Notes a cell. Returns it with a point if it is a number with a decimal comma.
-    fn note(&mut self, cell: &str, separator: char) -> Option<String> {
-        let with_point = cell
-            .contains(',')
-            .then(|| cell.replace(',', "."))
-            .filter(|number| is_float(number));
-        if with_point.is_some() || (separator == ';' && is_float(cell)) {
-            let (whole, decimals) = cell
-                .trim_start_matches('-')
-                .split_once(['.', ','])
-                .unwrap_or_default();
-            self.is_decimal |= decimals.len() != 3 || whole.len() > 3 || whole == "0";
-            self.commas |= with_point.is_some();
-        }
-        self.points |= with_point.is_none() && is_float(cell);
-        // Where commas separate the cells, `1,5` is rather a list.
-        let is_possible = ![',', NO_SEPARATOR].contains(&separator);
-        self.is_decimal |= separator != ';' && !self.commas;
-        with_point.filter(|_| is_possible)
-    }
-
-    fn is_ambiguous(self) -> bool {
-        (self.points && self.commas) || ((self.points || self.commas) && !self.is_decimal)
-    }
 }
 
 /// Gives `take` each row below the header that is not empty.
@@ -173,12 +136,7 @@ fn sniff(name: &str, beginning: &str) -> Result<(Dialect, Vec<String>), FileErro
             return Err(FileError::at(name, 1, "", problem, fix));
         }
         Some(found) if !found.is_below_name => (found.syntax, found.header),
-        _ => {
-            let mut rows = Records::new(name, beginning.as_bytes(), syntax(NO_SEPARATOR));
-            let header = rows.find(|row| !row.as_ref().is_ok_and(|row| row.width() == 0 || row.is_comment()));
-            let empty = || FileError::whole(name, "is empty", "write a header, and a row for each task");
-            (syntax(NO_SEPARATOR), header.ok_or_else(empty)??)
-        }
+        _ => single_column(name, beginning, syntax(NO_SEPARATOR))?,
     };
     let cells = &header.cells[..header.width()];
     syntax.is_padded = cells.len() > 1 && cells[1..].iter().all(|cell| cell.starts_with(' '));
@@ -205,6 +163,40 @@ fn sniff(name: &str, beginning: &str) -> Result<(Dialect, Vec<String>), FileErro
     ))
 }
 
+/// Finds the header of a table with one column.
+fn single_column(name: &str, beginning: &str, whole: Syntax) -> Result<(Syntax, Record), FileError> {
+    let first_two = |syntax| {
+        let mut rows = Records::new(name, beginning.as_bytes(), syntax);
+        let is_above = |row: &Record| row.width() == 0 || row.is_comment() || row.is_hint();
+        let header = rows.find(|row| !row.as_ref().is_ok_and(is_above));
+        let empty = || FileError::whole(name, "is empty", "write a header, and a row for each task");
+        Ok::<_, FileError>((header.ok_or_else(empty)??, rows.next().and_then(Result::ok)))
+    };
+    // Spreadsheets add empty cells to each row.
+    let (line, _) = first_two(whole)?;
+    let separator = line.cells[0].trim_end().chars().last();
+    let syntax = Syntax {
+        separator: separator
+            .filter(|last| SEPARATORS.contains(last))
+            .unwrap_or(NO_SEPARATOR),
+        ..whole
+    };
+    let (header, below) = first_two(syntax)?;
+    // A list with an empty line after each row has no title.
+    let is_spaced = || {
+        beginning
+            .lines()
+            .skip(1)
+            .step_by(2)
+            .all(|line| line.trim().is_empty())
+    };
+    if header.cells[0].starts_with("```") || (below.is_some_and(|row| row.width() == 0) && !is_spaced()) {
+        let fix = "delete it, or the empty line below it if it is the header";
+        return Err(FileError::at(name, header.line, "", "looks like a title", fix));
+    }
+    Ok((syntax, header))
+}
+
 /// True if the first cell is a number and some other is a text. Names such as 0, 1, 2 or years come after a text, or alone.
 fn is_data(cells: &[String]) -> bool {
     let is_number = |cell: &String| cell.trim().parse::<f64>().is_ok_and(f64::is_finite);
@@ -229,8 +221,7 @@ fn candidate(beginning: &str, syntax: Syntax) -> Option<Candidate> {
     };
     let is_header = |at: &usize| {
         let row = &rows[*at];
-        let is_hint = row.cells[0].trim().to_ascii_lowercase().starts_with("sep=");
-        row.width() > 1 && !is_hint && !row.cells[0].starts_with("# ")
+        row.width() > 1 && !row.is_hint() && !row.cells[0].starts_with("# ")
     };
     let mut headers = (0..rows.len().min(ABOVE_MAX + 1)).filter(is_header);
     let first = headers.next()?;

@@ -35,15 +35,17 @@ impl Seen {
         }
     }
 
-    /// Notes a cell of a text file that is not empty. A decimal point must be `.` already.
-    pub fn cell(&mut self, text: &str) {
+    /// Notes a cell of a text file that is not empty, and tells whether it is a number. Its decimal point must be `.`.
+    pub fn cell(&mut self, text: &str) -> bool {
         if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
             self.booleans = true;
-        } else if is_float(text) {
-            self.floats = true;
-        } else {
-            self.texts |= !self.integer(text);
+            return false;
         }
+        let is_float = is_float(text);
+        let is_number = is_float || self.integer(text);
+        self.floats |= is_float;
+        self.texts |= !is_number;
+        is_number
     }
 
     /// False unless the text is an integer of 64 bits in its usual spelling. `007` and `+49` are not.

@@ -57,6 +57,8 @@ type Take<'a, E> = dyn FnMut(u64, &[String]) -> Result<(), E> + 'a;
 pub struct Table {
     /// Its columns, in their order.
     pub columns: Vec<Column>,
+    /// What its author may have meant otherwise than it is read.
+    pub warnings: Vec<String>,
     name: String,
     path: PathBuf,
     layout: Layout,
@@ -72,15 +74,19 @@ enum Layout {
 impl Table {
     /// Finds the columns and their kinds. For that it reads all of a text file. Errors call the file `name`.
     pub fn open(name: &str, path: &Path, format: Format) -> Result<Table, FileError> {
-        let (columns, layout) = match format {
-            Format::Csv => csv::open(name, path).map(|(columns, dialect)| (columns, Layout::Csv(dialect)))?,
-            Format::Json => (json::columns(name, path)?, Layout::Json),
-            Format::Parquet => (parquet_in::columns(name, path)?, Layout::Parquet),
+        let (columns, layout, warnings) = match format {
+            Format::Csv => {
+                let (columns, dialect, warnings) = csv::open(name, path)?;
+                (columns, Layout::Csv(dialect), warnings)
+            }
+            Format::Json => (json::columns(name, path)?, Layout::Json, Vec::new()),
+            Format::Parquet => (parquet_in::columns(name, path)?, Layout::Parquet, Vec::new()),
         };
         Schema::new(&columns)
             .map_err(|why| FileError::whole(name, why.to_string(), "rename or remove columns"))?;
         Ok(Table {
             columns,
+            warnings,
             name: name.to_owned(),
             path: path.to_owned(),
             layout,

@@ -96,6 +96,47 @@ fn a_column_of_text_gets_another_kind_only_if_no_value_changes() {
 }
 
 #[test]
+fn a_single_column_in_many_forms() {
+    for text in [
+        "sep=,\ntext\n\"a, b\"\nc\n",
+        "text,\n\"a, b\",\nc,\n",
+        "text;;\na, b;;\nc;;\n",
+        "text\n\na, b\n\nc\n\n",
+    ] {
+        let rows = vec!["\"a, b\"".to_owned(), "\"c\"".to_owned()];
+        assert_eq!(
+            read(text, Format::Csv),
+            Ok(("text:text".into(), rows)),
+            "{text:?}"
+        );
+    }
+}
+
+#[test]
+fn numbers_that_stay_text_and_a_total_get_a_warning() {
+    for (text, warning) in [
+        (
+            "a,n\nx,3\ny,\"1,200\"\nz,4\n",
+            "t: the numbers of `n` stay text: line 3 has no plain number",
+        ),
+        (
+            "a;n\nx;1.200\n",
+            "t: the numbers of `n` stay text: a point or comma may mean decimals or thousands",
+        ),
+        (
+            "a,n\nx,3\nTotal,3\n",
+            "t:3: looks like a total, but is a task too",
+        ),
+        ("a,n\ntotal,1\n7,\nx,3\n", ""),
+    ] {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+        let table = Table::open("t", file.path(), Format::Csv).unwrap();
+        assert_eq!(table.warnings.join("\n"), warning);
+    }
+}
+
+#[test]
 fn texts_keep_their_quotes_commas_and_line_breaks() {
     let rows = |text: &str| read(text, Format::Csv).unwrap().1;
     assert_eq!(
@@ -134,6 +175,12 @@ fn what_cannot_be_read_for_sure_is_refused_with_its_line() {
             b"id,ID\n1,2\n",
             Format::Csv,
             "t: has two columns that are named `ID`",
+        ),
+        (b"Prompts\n\ntext\na\n", Format::Csv, "t:1: looks like a title"),
+        (
+            b"```csv\nid,text\n1,a\n```\n",
+            Format::Csv,
+            "t:1: looks like a title",
         ),
         (b"\n", Format::Csv, "t: is empty"),
         (

@@ -44,6 +44,11 @@ impl Record {
     pub fn is_comment(&self) -> bool {
         self.cells[0].starts_with('#')
     }
+
+    /// True for the line with which Excel is told the separator.
+    pub fn is_hint(&self) -> bool {
+        self.cells[0].trim().to_ascii_lowercase().starts_with("sep=")
+    }
 }
 
 pub(super) struct Records<'a, R> {
