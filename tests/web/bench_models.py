@@ -1,8 +1,9 @@
 """Measures what a pushed model costs beyond the model itself. Each figure is a ratio within one run.
 
-`photo` compares processor time with a plain loop and with Ray, and `weights` times a new version. Both push the
-ResNet-18 of docs/apps/MODELS.md, so they download PyTorch and need 25 GB of disk. `fetch` times a new worker with a
-version of 1 GB, and watches the servers' memory while 20 workers fetch it.
+`photo` compares processor time from a bucket into Parquet with a plain loop and with Ray Data, and `weights` times a
+new version. Both push the ResNet-18 of docs/apps/MODELS.md, so they download PyTorch and need 25 GB of disk. `tiny`
+gives the processor time for small files and an empty model; REBOUND_BIN chooses the build. `fetch` times a new worker
+with a version of 1 GB, and watches the servers' memory while 20 workers fetch it.
 """
 
 import argparse
@@ -15,11 +16,15 @@ import subprocess
 import sys
 import time
 from collections import defaultdict
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor, wait
+from functools import partial
 from pathlib import Path
 
 import harness
-from harness import ENVIRON, ROOT, Cluster, temporary_cluster, until
+from harness import ENVIRON, ROOT, Cluster, Process, until
 from pushing import Model
+from tables import Site, site
 
 ROUNDS = 3
 SETTINGS = 'env.OMP_NUM_THREADS = "1"\n[resources]\nmemory_mib = 1500'
@@ -32,44 +37,75 @@ ENVIRON["PATH"] = os.defpath
 # The first push packs and tries 3 GB, which takes minutes.
 harness.COMMAND_TIMEOUT_S = 1800
 
-# Both peers load the model, read one photo, and then read all photos for each line on stdin.
+# A peer answers each line on stdin with a line. The plain loop reads the files that the line names, and prints their
+# labels. For Ray Data, the line has a prefix of photos and one for the results.
 PEER = """
-import sys, types
+import os, sys, types
 def load():
     sys.modules["rebound_client"], names = types.SimpleNamespace(serve=lambda function: None), {}
-    exec(open("serve.py").read(), names)
-    return lambda path: names["recognise"](types.SimpleNamespace(file=path))["top"][0]["label"]
+    exec(open(os.environ["SERVE"]).read(), names)
+    return lambda file: names["recognise"](types.SimpleNamespace(file=file))["top"][0]["label"]
 if sys.argv[1] == "ray":
-    import ray
-    from ray.util import ActorPool
-    ray.init(num_cpus=1, include_dashboard=False, log_to_driver=False)
-    @ray.remote
+    import io, pyarrow.fs, ray
+    ray.init(include_dashboard=False, log_to_driver=False)
+    ray.data.DataContext.get_current().enable_progress_bars = False
+    s3 = pyarrow.fs.S3FileSystem(endpoint_override=os.environ["AWS_ENDPOINT_URL"], region="us-east-1")
     class Reader:
-        def __init__(self): self.function = load()
-        def read(self, path): return self.function(path)
-    pool = ActorPool([Reader.remote()])
-    read_all = lambda paths: list(pool.map(lambda reader, path: reader.read.remote(path), paths))
+        def __init__(self): self.read = load()
+        def __call__(self, batch):
+            return {"id": batch["path"], "label": [self.read(io.BytesIO(photo)) for photo in batch["bytes"]]}
+    def read_all(photos, results):
+        files = ray.data.read_binary_files(photos, filesystem=s3, include_paths=True)
+        labels = files.map_batches(Reader, batch_size=32, compute=ray.data.ActorPoolStrategy(size=1))
+        labels.write_parquet(results, filesystem=s3)
+        return []
 else:
     read = load()
-    read_all = lambda paths: [read(path) for path in paths]
-print(*read_all(sys.argv[2:3]), flush=True)
-for _ in sys.stdin:
-    print(*read_all(sys.argv[2:]), flush=True)
+    read_all = lambda *paths: [read(path) for path in paths]
+for line in sys.stdin:
+    print("done", *read_all(*line.split()), flush=True)
 """
 
 
-def processor_seconds(roots: list[int]) -> float:
-    """Of these processes and all below them, also of those that have ended."""
+def ticks_below(root: int) -> dict[int, int]:
+    """The processor time of a process and of each one below it."""
     stats = {}
     for path in Path("/proc").glob("[0-9]*/stat"):
         try:
             stats[int(path.parent.name)] = path.read_text().rpartition(")")[2].split()
         except OSError:
             continue
-    family = set(roots)
+    family = {root}
     while children := {pid for pid, stat in stats.items() if int(stat[1]) in family} - family:
         family |= children
-    return sum(int(ticks) for pid in family for ticks in stats[pid][11:15]) / os.sysconf("SC_CLK_TCK")
+    return {pid: int(stats[pid][11]) + int(stats[pid][12]) for pid in family}
+
+
+def processor_seconds(roots: dict[str, list[int]], work: Callable[[], object]) -> dict[str, float]:
+    """What each group of processes, with all below them, and the commands of `work` use while that runs.
+
+    Ray's ended processes add nothing to their parents' times, so this looks five times a second.
+    """
+
+    def look() -> dict[tuple[str, int], int]:
+        families = [(name, ticks_below(root)) for name, pids in roots.items() for root in pids]
+        return {(name, pid): ticks for name, family in families for pid, ticks in family.items()}
+
+    before, commands = look(), sum(os.times()[2:4])
+    after = dict(before)
+    with ThreadPoolExecutor() as pool:
+        working = pool.submit(work)
+        while wait([working], 0.2).not_done:
+            after |= look()
+        working.result()
+    seconds = dict.fromkeys(roots, 0.0) | {"commands": sum(os.times()[2:4]) - commands}
+    for (name, pid), ticks in (after | look()).items():
+        seconds[name] += (ticks - before.get((name, pid), 0)) / os.sysconf("SC_CLK_TCK")
+    return seconds
+
+
+def pids(processes: Iterable[Process]) -> list[int]:
+    return [member.process.pid for member in processes if member.process]
 
 
 def resnet(cluster: Cluster) -> Model:
@@ -93,68 +129,81 @@ def resnet(cluster: Cluster) -> Model:
     return model
 
 
-def answer(peer: subprocess.Popen[str]) -> list[str]:
+def ask(peer: subprocess.Popen[str], *words: object) -> list[str]:
     assert peer.stdout
-    return peer.stdout.readline().split()
+    print(*words, file=peer.stdin, flush=True)
+    return next(line for line in peer.stdout if line.startswith("done")).split()[1:]
 
 
-def start_peer(model: Model, name: str, photos: list[Path]) -> subprocess.Popen[str]:
+def start_peer(model: Model, name: str) -> subprocess.Popen[str]:
     venv = model.cluster.folder / "venv"
     if not venv.exists():
         subprocess.run([UV, "venv", "--quiet", venv], check=True)
         install = [UV, "pip", "install", "--quiet", "--compile-bytecode", "--python", str(venv)]
         subprocess.run([*install, "--requirements", model.folder / "pylock.toml"], check=True)
-        subprocess.run([*install, "ray"], check=True)
-    environ = os.environ | {"OMP_NUM_THREADS": "1", "RAY_USAGE_STATS_ENABLED": "0"}
-    command = [str(venv / "bin/python"), "-c", PEER, name, *map(str, photos)]
-    peer = subprocess.Popen(command, cwd=model.folder, env=environ, stdin=-1, stdout=-1, text=True)
-    assert answer(peer)
-    return peer
+        subprocess.run([*install, "ray[data]"], check=True)
+    environ = ENVIRON | {"OMP_NUM_THREADS": "1", "RAY_USAGE_STATS_ENABLED": "0", "SERVE": f"{model.folder}/serve.py"}
+    command = [str(venv / "bin/python"), "-c", PEER, name]
+    return subprocess.Popen(command, cwd=model.folder, env=environ, stdin=-1, stdout=-1, text=True)
 
 
-def photo(cluster: Cluster, photos: list[Path]) -> None:
-    model = resnet(cluster)
-    (single,) = model.versions()
-    # The model still reads photo by photo, but their results reach the servers together.
-    together = SERVE.replace("serve(recognise)", "serve(lambda photos: map(recognise, photos), batch=True)")
-    (model.write("", f"concurrency = 8\n{SETTINGS}").folder / "serve.py").write_text(together)
-    versions = {"rebound": single, "rebound, 8 at a time": model.push()}
-    (model.folder / "serve.py").write_text(SERVE)
+def photo(here: Site, photos: list[Path]) -> None:
+    cluster, model = here.cluster, resnet(here.cluster)
+    for number, path in enumerate(photos):
+        here.bucket.put(f"photos/{number:06}.jpg", content=path.read_bytes()).raise_for_status()
+    here.bucket.put("first/0.jpg", content=photos[0].read_bytes()).raise_for_status()
     times: dict[str, list[float]] = defaultdict(list)
-    listed = cluster.folder / "photos.txt"
-    listed.write_text("\n".join(cluster.photos.add(path.read_bytes()) for path in photos))
-    ours = [one.process.pid for one in [*cluster.servers, *cluster.workers] if one.process]
+
+    def of_peer(peer: subprocess.Popen[str], *words: object) -> float:
+        return processor_seconds({"peer": [peer.pid]}, partial(ask, peer, *words))["peer"]
+
+    for turn in range(ROUNDS):
+        with start_peer(model, "plain") as peer:
+            labels = ask(peer, *photos[:20])
+            times["plain"].append(of_peer(peer, *photos))
+        with start_peer(model, "ray") as peer:
+            # Ray Data loads the model for each dataset. That would not matter in a long job, so take it off.
+            _, start = (of_peer(peer, "data/first/", "data/unused/") for _ in range(2))
+            times["Ray Data"].append(of_peer(peer, "data/photos/", f"data/ray-{turn}/") - start)
+        model.read([photos[0].read_bytes()])
+        submit = ["submit", "s3://data/photos/", "--recogniser", model.name, "--to", f"s3://data/{turn}/", "--wait"]
+        ours = {"servers": pids(cluster.servers), "worker": pids(cluster.workers)}
+        seconds = processor_seconds(ours, partial(cluster.run, *submit))
+        times["Rebound"].append(sum(seconds.values()))
+        for name, spent in seconds.items():
+            times[f"  its {name}"].append(spent)
+        found = here.query(f"{turn}/", "select output ->> '$.top[0].label' from results order by id")
+        assert (len(found), [label for (label,) in found[:20]]) == (len(photos), labels)
+    for name, rounds in times.items():
+        ratios = sorted(round(own / plain, 3) for own, plain in zip(rounds, times["plain"], strict=True))
+        print(f"{name}: {1000 * statistics.median(rounds) / len(photos):.1f} ms a photo; of the plain loop's: {ratios}")
+
+
+def tiny(here: Site, photos: list[Path]) -> None:
+    """Only counts `photos`. Its files have four bytes."""
+    cluster, model = here.cluster, Model(here.cluster, here.cluster.folder).write("serve(lambda photo: {})")
+    model.push()
+    for number in range(len(photos)):
+        here.bucket.put(f"tiny/{number:06}.jpg", content=b"tiny").raise_for_status()
+    model.read([b"tiny"])
+    (agent,) = pids(cluster.workers)
+    programs = [pid for pid in ticks_below(agent) if b"serve.py" in Path(f"/proc/{pid}/cmdline").read_bytes()]
+    ours = {"servers": pids(cluster.servers), "worker": [agent], "model": [max(programs)]}
+    submit = ["submit", "s3://data/tiny/", "--recogniser", model.name, "--deadline", "6h", "--wait"]
     for _ in range(ROUNDS):
-        labels = {}
-        for name in ["plain", "ray"]:
-            with start_peer(model, name, photos) as peer:
-                before = processor_seconds([peer.pid])
-                print(file=peer.stdin, flush=True)
-                labels[name] = answer(peer)
-                times[name].append(processor_seconds([peer.pid]) - before)
-        for name, version in versions.items():
-            cluster.run("recogniser", "use", version)
-            model.read([photos[0].read_bytes()])
-            of_servers = processor_seconds(ours[:-1])
-            before = processor_seconds(ours) + sum(os.times()[2:4])
-            job = model.ask("submit", listed, "--recogniser", model.name, "--wait")[0]["job"]
-            results = model.ask("job", "results", job)
-            times[name].append(processor_seconds(ours) + sum(os.times()[2:4]) - before)
-            times[f"{name}, of it the servers"].append(processor_seconds(ours[:-1]) - of_servers)
-            assert [result["output"]["top"][0]["label"] for result in results] == labels["plain"] == labels["ray"]
-    for name, seconds in times.items():
-        ratios = sorted(round(own / plain, 3) for own, plain in zip(seconds, times["plain"], strict=True))
-        print(
-            f"{name}: {1000 * statistics.median(seconds) / len(photos):.1f} ms a photo; of the plain loop's: {ratios}"
-        )
+        seconds = processor_seconds(ours, partial(cluster.run, *submit))
+        seconds["agent"] = seconds.pop("worker") - seconds["model"]
+        seconds["servers and agent"] = seconds["servers"] + seconds["agent"]
+        print("ms a file:", ", ".join(f"{name} {1000 * spent / len(photos):.3f}" for name, spent in seconds.items()))
 
 
-def weights(cluster: Cluster, photos: list[Path]) -> None:
-    model = resnet(cluster)
-    start_peer(model, "plain", photos[:1]).communicate()
+def weights(here: Site, photos: list[Path]) -> None:
+    model = resnet(here.cluster)
+    start_peer(model, "plain").communicate()
     for _ in range(ROUNDS):
         began = time.monotonic()
-        with start_peer(model, "plain", photos[:1]):
+        with start_peer(model, "plain") as peer:
+            ask(peer, photos[0])
             load = time.monotonic() - began
         # Change the lowest byte of each 1 000th number, so that all parts are new.
         content = bytearray((model.folder / "model.safetensors").read_bytes())
@@ -167,8 +216,8 @@ def weights(cluster: Cluster, photos: list[Path]) -> None:
         print(f"from push to the first result: {time.monotonic() - began:.1f} s; a plain load: {load:.1f} s")
 
 
-def fetch(cluster: Cluster, _photos: list[Path]) -> None:
-    load = "weights = open('weights', 'rb').read()\n"
+def fetch(here: Site, _photos: list[Path]) -> None:
+    cluster, load = here.cluster, "weights = open('weights', 'rb').read()\n"
     model = Model(cluster, cluster.folder).write(
         load + "del weights\nserve(lambda photo: time.sleep(len(photo.content) == 2))"
     )
@@ -212,15 +261,14 @@ def fetch(cluster: Cluster, _photos: list[Path]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("what", choices=["photo", "weights", "fetch"])
+    parser.add_argument("what", choices=["photo", "tiny", "weights", "fetch"])
     parser.add_argument("--photos", type=Path, default=ROOT / "agent/assets/shelves", help="a folder with JPEGs")
     parser.add_argument("--count", type=int, default=360, help="how many photos each round reads")
     parser.add_argument("--servers", type=int, default=3)
     args = parser.parse_args()
     found = sorted(args.photos.resolve().glob("*.jpg"))
-    with temporary_cluster() as cluster:
-        cluster.start(args.servers, workers=0).add_worker("digest", slots=1)
-        globals()[args.what](cluster, (found * args.count)[: args.count])
+    with site(args.servers, workers=1) as here:
+        globals()[args.what](here, (found * args.count)[: args.count])
 
 
 if __name__ == "__main__":

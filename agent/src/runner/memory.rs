@@ -1,6 +1,9 @@
 //! Finds out that a recogniser has run out of memory. Its program does not know Rebound's causes, so the evidence is
 //! its last words, or the kernel's count of processes that it has killed. Start with [`MemoryWatch`].
 
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
 use rebound_agent_protocol::manifest::{Manifest, Settings};
 use rebound_proto::v1::Cause;
 
@@ -18,6 +21,9 @@ const WORDS: [&str; 8] = [
     "out of memory",
 ];
 
+/// Attempts that begin within this time share one count of kills. Reading it would add much to a short attempt.
+const COUNT_KEEPS: Duration = Duration::from_millis(100);
+
 /// Watches one attempt.
 pub(super) struct MemoryWatch {
     kills: Option<u64>,
@@ -28,7 +34,9 @@ impl MemoryWatch {
     pub fn begin(manifest: &Manifest) -> Option<MemoryWatch> {
         let is_limited =
             matches!(&manifest.settings, Settings::Command(command) if command.max_memory_mib.is_some());
-        (!is_limited).then(|| MemoryWatch { kills: kills() })
+        (!is_limited).then(|| MemoryWatch {
+            kills: kills(COUNT_KEEPS),
+        })
     }
 
     /// Gives a failure of the recogniser the cause `Memory`, if that is what it looks like.
@@ -38,7 +46,7 @@ impl MemoryWatch {
         }
         if says_so(&failure.message) {
             failure.cause = Cause::Memory;
-        } else if is_killed(&failure.message) && kills() > self.kills {
+        } else if is_killed(&failure.message) && kills(Duration::ZERO) > self.kills {
             failure.cause = Cause::Memory;
             failure.message += "; the kernel had run out of memory";
         }
@@ -58,12 +66,18 @@ fn is_killed(message: &str) -> bool {
         .any(|words| message.contains(words))
 }
 
-/// How many processes the kernel has killed for lack of memory.
-fn kills() -> Option<u64> {
-    let counters = std::fs::read_to_string("/proc/vmstat").ok()?;
-    counters
-        .lines()
-        .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+/// How many processes the kernel has killed for lack of memory, by a count that is younger than `keeps`.
+fn kills(keeps: Duration) -> Option<u64> {
+    static LAST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    if last.is_none_or(|(read, _)| read.elapsed() >= keeps) {
+        let counters = std::fs::read_to_string("/proc/vmstat").ok()?;
+        let count = counters
+            .lines()
+            .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())?;
+        *last = Some((Instant::now(), count));
+    }
+    last.map(|(_, count)| count)
 }
 
 #[cfg(test)]
