@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+import uuid
 from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
@@ -88,6 +89,28 @@ def test_files_of_a_table_give_files_beside_json_and_are_paid_once(site: Site, s
     assert site.keys("copies/") == ["copies/0-a.clean.wav", "copies/1-b.clean.wav"]
 
 
+def test_a_table_that_has_grown_is_paid_once_and_its_traps_are_told(site: Site, echo: Model, tmp_path: Path) -> None:
+    def submit(text: str, *options: str) -> subprocess.CompletedProcess[str]:
+        (tmp_path / "t.csv").write_text(text)
+        return site.cluster.attempt("submit", tmp_path / "t.csv", "--recogniser", echo.name, *options)
+
+    options = ["--to", "s3://data/grown/", "--skip-done", "--wait"]
+    assert "Warning" not in submit("score,steps\n1,0\n2,0\n", *options).stderr
+    said = submit("score,steps\n2.6,0\n1,0\n2,0\n", *options).stderr
+    assert "results of 2 of 3" in said and "ids will appear twice" in said and "another type of `score`" in said
+    assert site.query("grown/", "select count(*) from results") == [(3,)]
+    assert submit("score\n1\n", "--to", "s3:/data/grown/").returncode == 2
+
+    stopped = submit("steps\n25\n", "--to", "s3://data/stopped/", "--quiet").stdout.strip()
+    site.cluster.run("job", "cancel", stopped)
+    failed = submit("steps\nmany\n", "--to", "s3://data/stopped/", "--wait", "-o", "json")
+    job = json.loads(failed.stdout)[0]["job"]
+    assert f"the later job {job} has the same destination" in site.cluster.attempt("job", "resume", stopped).stderr
+    site.cluster.run("job", "cancel", stopped)
+    assert f"keeps the version {echo.name}@" in site.cluster.attempt("job", "retry", job).stderr
+    assert "retried already" in site.cluster.attempt("job", "retry", job).stderr
+
+
 def test_a_tenant_writes_only_where_an_admin_allows(site: Site, echo: Model) -> None:
     environment = site.cluster.new_environment()
     with Client(site.cluster.url, site.cluster.token("submitter", environment)) as client:
@@ -113,6 +136,9 @@ def test_python_takes_rows_and_gives_rows_back(site: Site, echo: Model, tmp_path
         assert client.submit(echo.name, rows, to=tmp_path, skip_done=True).wait()["photos"] == 400
         with pytest.raises(NothingLeft):
             client.submit(echo.name, rows, to=tmp_path, skip_done=True)
+        with pytest.raises(ValueError, match="no prefix"):
+            client.submit(echo.name, rows, to=Path("s3://data/results"))
+        assert next(client.submit(echo.name, [{"key": uuid.UUID(int=1)}]).rows())["key"].endswith("-000000000001")
     query = f"select count(distinct id), count(*), epoch(max(\"at\")) from '{tmp_path}/*.parquet'"
     assert duckdb.sql(query).fetchall() == [(2500, 2500, day.timestamp())]
 

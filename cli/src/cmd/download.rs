@@ -47,7 +47,7 @@ enum Place {
 
 impl Place {
     fn new(to: &str) -> Result<Place, Failure> {
-        if !spec::has_scheme(to) {
+        if !super::submit::bulk::is_uri(to) {
             return Ok(Place::Folder(to.into()));
         }
         let whole = place::destination(to).ok();
@@ -116,7 +116,7 @@ async fn save(
     answer: StoredAnswer,
     place: &Place,
 ) -> Result<Vec<Downloaded>, Failure> {
-    let (content, task) = (Bytes::from(client.file(&answer.digest).await?), result.task);
+    let (content, task) = (client.file(&answer.digest).await?, result.task);
     let (mut files, mut saved) = (Vec::new(), Vec::new());
     answer.with_files(&file_stem(task, &result.uri, &result.row), |file| {
         files.push((file.name, file.bytes));

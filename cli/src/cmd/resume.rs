@@ -2,13 +2,18 @@
 
 use clap::Args;
 use rebound_api::jobs::JobView;
+use rebound_client::Client;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{clean, counted};
-use rebound_proto::v1::{ResumeRequest, job_spec, resume_request};
+use rebound_proto::v1::{Job, ResumeRequest, job_spec, resume_request};
 
+use super::select::Selection;
 use super::submit::bulk::max_usd;
 use crate::spec::{self, ValueError};
+
+/// How many later jobs are searched for one with the same destination.
+const LATER_JOBS_MAX: usize = 5_000;
 
 /// Options of `rebound job resume`.
 #[derive(Debug, Args)]
@@ -52,7 +57,15 @@ pub async fn run(ctx: &mut Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         }),
         max_micro_usd: args.max_usd,
     };
-    let view = JobView::from(ctx.client().resume_job(request).await?);
+    let job = ctx.client().resume_job(request).await?;
+    if let Some(other) = later_writer(&ctx.client(), &job).await {
+        ctx.out.note(&format!(
+            "Warning: the later job {other} has the same destination. Tasks that it has too will appear twice there. \
+             To avoid that, cancel job {}, and submit again with --skip-done.",
+            job.id
+        ));
+    }
+    let view = JobView::from(job);
     ctx.out.one(&view, |out, view| {
         let (left, recogniser) = (
             counted(view.tasks - view.done(), "task"),
@@ -64,4 +77,19 @@ pub async fn run(ctx: &mut Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         ))
     })?;
     Ok(Exit::Ok)
+}
+
+/// A later job with the same destination, among the [`LATER_JOBS_MAX`] newest. `None` also if a call fails.
+async fn later_writer(client: &Client, job: &Job) -> Option<u64> {
+    let destination = |job: &Job| Some(job.spec.as_ref()?.bulk.as_ref()?.destination.clone());
+    let own = destination(job).filter(|to| !to.is_empty())?;
+    let later = Selection::default()
+        .find(client, job.id, LATER_JOBS_MAX)
+        .await
+        .ok()?;
+    let writer = later
+        .jobs
+        .iter()
+        .find(|other| destination(other).as_ref() == Some(&own))?;
+    Some(writer.id)
 }

@@ -15,10 +15,10 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{clean, counted, parse_duration};
 use rebound_core::state::recognisers::SAMPLE_URI;
 use rebound_proto::input;
-use rebound_proto::v1::{Cause, Job, Label, Outcome};
+use rebound_proto::v1::{Cause, Job, JobSpec, Label, Outcome};
 
 use super::select::Selection;
-use super::submit::print_submitted;
+use super::submit::{noun, print_submitted};
 
 /// `rebound job show` names at most this many retries of a job.
 const SHOWN_MAX: usize = 16;
@@ -67,11 +67,7 @@ pub async fn run(ctx: &mut Context, args: &RetryArgs) -> Result<Exit, Failure> {
         match retry(&client, old, causes).await {
             Ok(None) => {}
             Ok(Some((order, new))) => {
-                let photos = counted(new.photos, "failed photo");
-                ctx.out.note(&format!(
-                    "Job {} runs the {photos} of job {} again.",
-                    new.job, old.id
-                ));
+                ctx.out.note(&describe(old.id, &order.spec, &new));
                 orders.push(order);
                 submitted.push(new);
             }
@@ -94,6 +90,29 @@ pub async fn run(ctx: &mut Context, args: &RetryArgs) -> Result<Exit, Failure> {
     }
     let exit = print_submitted(ctx, &orders, &submitted).await?;
     Ok(refusal.unwrap_or(exit))
+}
+
+/// What a retry does. A job keeps its pushed version, which surprises whoever has just pushed a mended one.
+fn describe(old: u64, spec: &JobSpec, new: &Submitted) -> String {
+    let job = new.job;
+    if new.repeated {
+        return format!(
+            "Job {old} has been retried already, as job {job}. If that has failures, retry it instead."
+        );
+    }
+    let tasks = counted(new.photos, &format!("failed {}", noun(spec)));
+    let mut note = format!("Job {job} runs the {tasks} of job {old} again.");
+    if spec.recogniser.contains('@') {
+        note += &format!(" It keeps the version {}.", clean(&spec.recogniser));
+        if spec
+            .bulk
+            .as_ref()
+            .is_some_and(|bulk| !bulk.destination.is_empty())
+        {
+            note += " For another version, submit the tasks again with --skip-done.";
+        }
+    }
+    note
 }
 
 async fn named(client: &Client, job: u64) -> Result<Job, Failure> {

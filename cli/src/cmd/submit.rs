@@ -27,7 +27,7 @@ use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{JobSpec, Label};
 
 use crate::spec::{self, JobFile, PhotoCollector, Tasks, ValueError};
-pub use accepted::print_submitted;
+pub use accepted::{noun, print_submitted};
 use bulk::{BulkArgs, Terms};
 use sources::Sources;
 
@@ -133,7 +133,7 @@ pub async fn submit(
         Some(failure) => return Err(failure),
         None => {}
     }
-    if let Some(note) = done::skip(&ctx.client(), bulk, &terms.reply.writers, &mut tasks).await? {
+    for note in done::skip(&ctx.client(), bulk, &terms.reply.writers, &mut tasks).await? {
         ctx.out.note(&clean(&note));
     }
     if tasks.count == 0 {

@@ -75,7 +75,7 @@ pub enum Shape<'a> {
 pub fn shape<'a>(file: &str, text: &'a str) -> Shape<'a> {
     let (_, rest) = first_line(text);
     let element = rest.strip_prefix('[').map_or(rest, str::trim_start);
-    if element.starts_with('{') {
+    if let Some(members) = element.strip_prefix('{') {
         let first = Deserializer::from_str(element).into_iter::<Value>().next();
         return match first {
             Some(Ok(first))
@@ -83,7 +83,7 @@ pub fn shape<'a>(file: &str, text: &'a str) -> Shape<'a> {
             {
                 Shape::Paths
             }
-            Some(Err(error)) if error.is_eof() && element[1..].trim_start().starts_with("\"photos\"") => {
+            Some(Err(error)) if error.is_eof() && members.trim_start().starts_with("\"photos\"") => {
                 Shape::Paths
             }
             _ => Shape::Objects,

@@ -142,6 +142,8 @@ def _gather(
 ) -> Tasks:
     """Reads the tasks, and makes a URL of the job's destination."""
     if job.get("to") and "://" not in str(job["to"]):
+        if str(job["to"]).lower().startswith("s3:"):
+            raise ValueError(f"{job['to']} is no prefix: write s3://BUCKET/PREFIX/ as a string")
         if not client.is_local and not job.get("shared_files"):
             raise ValueError("servers on other machines cannot write to a local folder: name an S3 prefix")
         Path(job["to"]).mkdir(parents=True, exist_ok=True)

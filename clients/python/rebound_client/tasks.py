@@ -12,6 +12,7 @@ import math
 import os
 import re
 import tempfile
+import uuid
 import warnings
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -155,7 +156,7 @@ class Tasks:
             if name_in_part(name) not in result:
                 raise ValueError(f"the destination has no column {name}, so it belongs to another table")
             value = result[name_in_part(name)]
-            return json.loads(value) if kind == "json" and value is not None else _plain(value)[1]
+            return json.loads(value) if kind == "json" and isinstance(value, str) else _plain(value)[1]
 
         good = (result for result in results if result["error"] is None)
         done = Counter(key(result["uri"], [stored(result, *column) for column in own]) for result in good)
@@ -225,6 +226,6 @@ def _plain(value: Any) -> tuple[str, Any]:
             return "json", [_plain(element)[1] for element in value]
         case _ if hasattr(value, "tolist"):
             return _plain(value.tolist())
-        case decimal.Decimal() | os.PathLike() | datetime.time():
+        case decimal.Decimal() | os.PathLike() | datetime.time() | uuid.UUID():
             return "text", str(value)
     raise TypeError(f"a row cannot hold a {type(value).__name__}")

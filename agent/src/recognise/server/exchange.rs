@@ -301,12 +301,14 @@ impl<'a> Client<'a> {
     /// JSON of up to `max_bytes` is the result. Every other answer goes into a file.
     fn answer(&self, body: Vec<u8>, content_type: String, max_bytes: usize) -> Result<Answer, ExchangeError> {
         let failed = |what: String, body| refused(FailureCause::Recogniser, what, body);
-        let check = |answer: &[u8]| match self.setting.secrets.are_in(answer) {
-            true => Err(failed(
-                "the server's answer has a secret in it".to_owned(),
-                Vec::new(),
-            )),
-            false => Ok(()),
+        let check = |answer: &[u8]| {
+            if self.setting.secrets.are_in(answer) {
+                return Err(failed(
+                    "the server's answer has a secret in it".to_owned(),
+                    Vec::new(),
+                ));
+            }
+            Ok(())
         };
         check(&body).and(check(content_type.as_bytes()))?;
         if content_type == files::CONTENT_TYPE {

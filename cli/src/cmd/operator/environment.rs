@@ -18,7 +18,7 @@ pub enum EnvironmentCommand {
     List,
     /// Change an environment's share, limits or photo places, or create it; a limit of 0 restores the default from
     /// `rebound operator settings`
-    Set(SetArgs),
+    Set(Box<SetArgs>),
 }
 
 /// Options of `rebound operator environment set`. What is left out stays as it is.

@@ -160,6 +160,13 @@ pub async fn wait_for(
     let views: Vec<JobView> = ended.into_iter().map(Into::into).collect();
     ctx.out
         .many(&views, |out, views| out.table(&mut jobs_table(views)))?;
+    if let Some(view) = views.iter().find(|view| view.summary.failed > 0) {
+        ctx.out.note(&format!(
+            "To see why {}s have failed: rebound job results {} --failed",
+            noun(spec),
+            view.job
+        ));
+    }
     if let Some(job) = jobs.first() {
         ctx.out.note(&next_steps(*job, spec, ""));
     }

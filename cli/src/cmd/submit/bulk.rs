@@ -32,8 +32,13 @@ pub struct BulkArgs {
     max_usd: Option<u64>,
 }
 
+/// True if a destination is meant as a URI, also with a lost slash. It must not become a folder named `s3:`.
+pub fn is_uri(text: &str) -> bool {
+    spec::has_scheme(text) || text.to_ascii_lowercase().starts_with("s3:")
+}
+
 fn destination(text: &str) -> Result<String, String> {
-    if spec::has_scheme(text) {
+    if is_uri(text) {
         return place::destination(text);
     }
     let mut folder = std::path::PathBuf::new();
@@ -91,9 +96,10 @@ impl BulkArgs {
     /// Asks what a job of this recogniser may have. That tests the destination, before a large table is read.
     pub async fn ask(&self, client: &Client, recogniser: &str, is_dry_run: bool) -> Result<Terms, Failure> {
         let mut destination = self.to.clone();
-        match self.folder().filter(|folder| !folder.is_dir()) {
+        let new_folder = self.folder().filter(|folder| !folder.is_dir());
+        match &new_folder {
             Some(_) if is_dry_run => destination = None,
-            Some(folder) => std::fs::create_dir_all(&folder)
+            Some(folder) => std::fs::create_dir_all(folder)
                 .map_err(|error| Failure::failed(format!("cannot make {}: {error}", folder.display())))?,
             None => {}
         }
@@ -119,10 +125,14 @@ impl BulkArgs {
                     failure: None,
                 });
             }
-            Ok(Err(failure)) if failure.exit == Exit::Usage => return Err(failure),
             Ok(Err(failure)) => failure,
             Err(_) => Failure::timeout("the cluster does not answer"),
         };
+        // If the folder cannot be removed, it is merely left over.
+        let _ = new_folder.map(std::fs::remove_dir);
+        if failure.exit == Exit::Usage {
+            return Err(failure);
+        }
         Ok(Terms {
             failure: Some(failure),
             ..Terms::default()

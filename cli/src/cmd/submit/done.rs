@@ -2,6 +2,7 @@
 //!
 //! A task is the same if its file and all its own columns are. One result stands for one task, so equal rows each get one.
 
+use std::collections::BTreeSet;
 use std::hash::Hash as _;
 use std::path::PathBuf;
 
@@ -9,7 +10,7 @@ use rebound_api::jobs::is_ended;
 use rebound_client::Client;
 use rebound_console::exit::Failure;
 use rebound_console::output::counted;
-use rebound_tables::{Cell, Column, Format, Kind, NULL, Schema, Table, kind_name, name_in_part};
+use rebound_tables::{Cell, Column, Format, Kind, NULL, Schema, Table, name_in_part, quoted};
 use rebound_text::hide_signature;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -19,28 +20,44 @@ use crate::spec::{self, Tasks, ValueError};
 /// How long one call waits for a job to change.
 const POLL: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// Applies `--skip-done`. Without it, only looks whether the destination has results. Returns a note for the user.
+/// DuckDB casts all parts to the types of the first, and so rounds 2.6 to 3 without a word.
+const READ_BY_NAME: &str = "read the parts with `union_by_name = true`";
+
+/// What the parts at a destination have.
+#[derive(Default)]
+struct Done {
+    /// The key of each result without an error.
+    keys: Vec<u128>,
+    /// For a table without ids: whether such a result has this row number as its id.
+    numbers: Vec<bool>,
+    /// The columns that have another kind in some part.
+    changed: BTreeSet<String>,
+}
+
+/// Applies `--skip-done`. Without it, only looks whether the destination has results. Returns notes for the user.
 pub async fn skip(
     client: &Client,
     args: &BulkArgs,
     writers: &[u64],
     tasks: &mut Tasks,
-) -> Result<Option<String>, Failure> {
-    let Some(to) = &args.to else { return Ok(None) };
+) -> Result<Vec<String>, Failure> {
+    let Some(to) = &args.to else { return Ok(Vec::new()) };
     if !args.skip_done {
         // The user need not have the right to list what the servers write.
         let has_results = !writers.is_empty() || parts(args, to).is_ok_and(|parts| !parts.is_empty());
-        return Ok(has_results.then(|| {
+        return Ok(Vec::from_iter(has_results.then(|| {
             format!(
-                "Warning: {to} has results of other jobs, which stay. --skip-done leaves out what is there."
+                "Warning: {to} has results of other jobs, which stay. --skip-done leaves out what is there. If their \
+                 columns have other types, {READ_BY_NAME}."
             )
-        }));
+        })));
     }
     for writer in writers {
         wait_for(client, *writer, to).await?;
     }
     let own = usize::from(tasks.is_numbered);
-    let mut done = Vec::new();
+    let mut done = Done::default();
+    done.numbers.resize(own * (tasks.count as usize + 1), false);
     for part in parts(args, to).map_err(|ValueError(why)| Failure::failed(format!("{to} {why}")))? {
         let copy = part
             .starts_with("s3://")
@@ -57,10 +74,15 @@ pub async fn skip(
             &mut done,
         )?;
     }
+    let Done {
+        keys: mut done,
+        numbers,
+        changed,
+    } = done;
     done.sort_unstable();
     let schema = Schema::new(&tasks.columns)
         .map_err(|why| Failure::usage(format!("the tables together are one that {why}")))?;
-    let (before, mut is_used) = (tasks.count, vec![false; done.len()]);
+    let (before, mut is_used, mut repeats_id) = (tasks.count, vec![false; done.len()], false);
     tasks.retain(|uri, row| {
         let Ok(cells) = schema.cells(row) else { return true };
         let key = key(&hide_signature(uri), &cells[own..]);
@@ -72,13 +94,27 @@ pub async fn skip(
             .get_mut(unused)
             .into_iter()
             .for_each(|is_used| *is_used |= is_done);
+        if !is_done && let Some(Cell::Number(number)) = cells.first() {
+            repeats_id |= numbers.get(*number as usize) == Some(&true);
+        }
         !is_done
     })?;
-    Ok(Some(format!(
-        "{to} has the results of {} of {}.",
-        before - tasks.count,
+    let skipped = before - tasks.count;
+    let mut notes = vec![format!(
+        "{to} has the results of {skipped} of {}.",
         counted(before, "task")
-    )))
+    )];
+    notes.extend(repeats_id.then(|| {
+        "Warning: rows have moved or changed, and their ids are their numbers. So some ids will appear twice. A column \
+         `id` in the table avoids that."
+            .to_owned()
+    }));
+    notes.extend(
+        changed
+            .iter()
+            .map(|name| format!("Warning: earlier results have another type of `{name}`: {READ_BY_NAME}.")),
+    );
+    Ok(notes)
 }
 
 /// Waits until an ended job has written its last results. Refuses a job that runs.
@@ -116,35 +152,47 @@ fn parts(args: &BulkArgs, to: &str) -> Result<Vec<String>, ValueError> {
     Ok(parts)
 }
 
-/// Adds the key of each result without an error.
-fn read_part(name: &str, part: &Table, columns: &[Column], done: &mut Vec<u128>) -> Result<(), Failure> {
-    let place = |wanted: &str, kind: Kind| {
-        let at = part
-            .columns
-            .iter()
-            .position(|column| column.name == wanted && column.kind() == kind);
-        at.map(|at| (at, kind)).ok_or_else(|| {
-            let kind = kind_name(kind);
-            Failure::usage(format!("{name} has no column {wanted} of the kind {kind}, so it belongs to another table: choose another destination"))
+/// Adds the results without an error.
+fn read_part(name: &str, part: &Table, columns: &[Column], done: &mut Done) -> Result<(), Failure> {
+    let place = |wanted: &str| {
+        let at = part.columns.iter().position(|column| column.name == wanted);
+        at.ok_or_else(|| {
+            Failure::usage(format!(
+                "{name} has no column {wanted}, so it belongs to another table: choose another destination"
+            ))
         })
     };
-    let places = columns
-        .iter()
-        .map(|column| place(&name_in_part(&column.name), column.kind()));
-    let places = places.collect::<Result<Vec<_>, _>>()?;
-    let ((uri, _), (error, _)) = (place("uri", Kind::Text)?, place("error", Kind::Text)?);
+    let mut places = Vec::new();
+    for column in columns {
+        let at = place(&name_in_part(&column.name))?;
+        if part.columns[at].kind != column.kind {
+            done.changed.insert(column.name.clone());
+        }
+        places.push((at, column.kind()));
+    }
+    let (uri, error, id) = (place("uri")?, place("error")?, place("id").ok());
     part.read(|_, values| {
+        if values[error] != NULL {
+            return Ok(());
+        }
         let cells: Option<Vec<Cell>> = places
             .iter()
-            .map(|(at, kind)| Cell::parse(*kind, &values[*at]))
+            .map(|(at, kind)| cell(*kind, &values[*at]))
             .collect();
         let uri = serde_json::from_str::<String>(&values[uri]).unwrap_or_default();
-        done.extend(
-            cells
-                .filter(|_| values[error] == NULL)
-                .map(|cells| key(&uri, &cells)),
-        );
+        done.keys.extend(cells.map(|cells| key(&uri, &cells)));
+        if let Some(number) = id.and_then(|id| done.numbers.get_mut(values[id].parse::<usize>().ok()?)) {
+            *number = true;
+        }
         Ok(())
+    })
+}
+
+/// A stored value in the kind that its column has now. One new row can turn a column of CSV into floats or text.
+fn cell(kind: Kind, value: &str) -> Option<Cell> {
+    Cell::parse(kind, value).or_else(|| match kind {
+        Kind::Text => Cell::parse(kind, &quoted(value)),
+        _ => Cell::parse(kind, value.strip_suffix(".0").unwrap_or(value.trim_matches('"'))),
     })
 }
 

@@ -111,7 +111,7 @@ fn is_inlined(stored: &StoredAnswer) -> bool {
 fn push(part: &mut Part, job: JobId, result: &TaskResult) -> Result<(), rebound_tables::RowError> {
     let text = String::from_utf8_lossy(&result.output);
     let output = match cause(result.cause()) {
-        Some(cause) => Err(format!("{cause}: {text}").into()),
+        Some(cause) => Err(format!("{cause}: {text}")),
         None if text.starts_with(['{', '[']) && serde_json::from_str::<&RawValue>(&text).is_ok() => Ok(text),
         None => Ok(output_value(&result.output).to_string().into()),
     };

@@ -37,7 +37,8 @@ pub(super) async fn write(
         let written = buckets.write(bucket, &format!("{prefix}{path}"), content).await;
         return written.map_err(|error| match error {
             AwsError::Refused(_) => failed(format!(
-                "{error}. On AWS, name the prefix in the module's `write_to`"
+                "{}. Does the bucket exist? On AWS, name the prefix in the module's `write_to`",
+                error.to_string().trim_end_matches('.')
             )),
             _ => failed(error.to_string()),
         });

@@ -205,9 +205,12 @@ impl Play {
         self.now.0 += us;
         self.cost += cost(burn, us);
         let now = self.now.0;
-        let after = |spent: u64, period: u64| match now / period == before / period {
-            true => spent + cost(burn, us),
-            false => cost(burn, now % period),
+        let after = |spent: u64, period: u64| {
+            if now / period == before / period {
+                spent + cost(burn, us)
+            } else {
+                cost(burn, now % period)
+            }
         };
         let fleet = &mut self.fleet;
         fleet.spent = (after(fleet.spent.0, HOUR), after(fleet.spent.1, 24 * HOUR));

@@ -143,7 +143,7 @@ impl State {
         }
         Err(refused(
             "job",
-            format!("job {id} is not cancelled, so it cannot be changed"),
+            format!("job {id} is not cancelled; only a cancelled job can go on with other terms"),
         ))
     }
 
