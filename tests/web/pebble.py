@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import random
 import shutil
 import socket
 import socketserver
@@ -19,8 +20,11 @@ TYPE_A = b"\0\1"
 
 
 def free_port(host: str = "") -> int:
-    with socket.create_server((host, 0)) as bound:
-        return int(bound.getsockname()[1])
+    """A port below Linux's range of ephemeral ones, so that no connection takes it before its server listens."""
+    for port in random.sample(range(10_000, 32_768), 100):
+        with contextlib.suppress(OSError), socket.create_server((host, port)):
+            return port
+    raise OSError(f"no free port at {host!r}")
 
 
 class Dns(socketserver.BaseRequestHandler):

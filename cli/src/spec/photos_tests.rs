@@ -281,7 +281,7 @@ fn a_row_keeps_its_columns_and_needs_no_file() {
     )
     .unwrap();
     assert!(
-        notes[1].starts_with("Warning: t.csv: the numbers of `n` stay text"),
+        notes[1].starts_with("Warning") && notes[1].contains("t.csv: the numbers of `n` stay text"),
         "{notes:?}"
     );
 }
