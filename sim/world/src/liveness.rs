@@ -160,6 +160,14 @@ mod tests {
         assert_eq!(outcome.violations, [""; 0]);
     }
 
+    /// The only server restarts while photos are overdue, and forgets how long they have waited for the store.
+    #[test]
+    fn a_new_leader_names_at_once_what_holds_late_photos() {
+        let outcome = super::run(12_840_026, |world| world);
+        assert!(outcome.faults.contains("Store Refuses"), "{}", outcome.faults);
+        assert_eq!(outcome.violations, [""; 0]);
+    }
+
     /// The cluster has two regions, and one machine is enough for the visit.
     #[test]
     fn spot_that_never_lasts_holds_a_visit_up_for_three_boots_at_most() {

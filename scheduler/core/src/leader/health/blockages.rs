@@ -97,6 +97,12 @@ impl Blockage {
         self.blocked().map(unended).sum()
     }
 
+    /// True if it blocks a job whose deadline has passed.
+    pub fn is_late(&self, state: &State, now: Time) -> bool {
+        let mut deadlines = self.blocked().filter_map(|id| state.jobs.get(id)?.1.deadline);
+        deadlines.any(|deadline| deadline <= now)
+    }
+
     /// A waiting photo of the job after the one that has failed last.
     fn next_test(&self, state: &State) -> Option<(JobId, u64)> {
         let later = self.blocked().filter(|id| *id > self.last.0);

@@ -9,7 +9,8 @@ use crate::plan::fleet::MINUTE;
 use crate::state::State;
 use crate::types::{MILLISECOND, SECOND, SpecId, Time, counted, duration};
 
-/// `check` names a blockage after 15 s. One sick worker among others causes shorter ones.
+/// `check` names a blockage after 15 s. One sick worker among others causes shorter ones. Late photos raise an alarm
+/// anyway, so their blockage is named at once: a new leader does not know its age.
 const NAMED_AFTER: u64 = 15 * SECOND;
 /// A blockage is critical after a minute, unless other jobs of its spec go on.
 const CRITICAL_AFTER: u64 = MINUTE;
@@ -93,7 +94,7 @@ impl Leader {
                 let recogniser = &state
                     .specs
                     .get(spec)
-                    .filter(|_| age >= NAMED_AFTER && photos > 0)?
+                    .filter(|_| photos > 0 && (age >= NAMED_AFTER || blockage.is_late(state, now)))?
                     .recogniser;
                 let (name, remedy) = match cause {
                     Some(Cause::Store) => ("photos wait for the file store", "they go on when it is back"),
