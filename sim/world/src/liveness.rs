@@ -168,6 +168,14 @@ mod tests {
         assert_eq!(outcome.violations, [""; 0]);
     }
 
+    /// A new leader's first test hangs on the machine that is cut off, while a healthy one joins.
+    #[test]
+    fn a_new_leader_tries_a_new_machine_before_it_lets_that_go() {
+        let outcome = super::run(12_840_091, |world| world);
+        assert!(outcome.faults.contains("Machine Cut"), "{}", outcome.faults);
+        assert_eq!(outcome.violations, [""; 0]);
+    }
+
     /// The cluster has two regions, and one machine is enough for the visit.
     #[test]
     fn spot_that_never_lasts_holds_a_visit_up_for_three_boots_at_most() {

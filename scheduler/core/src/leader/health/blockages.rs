@@ -17,6 +17,8 @@ use crate::types::JobId;
 const PAUSE_MIN: u64 = 2 * SECOND;
 /// Longest pause if a test needs no bought machine, in µs. Otherwise it is the policy's `probe_max`.
 const FREE_PAUSE_MAX: u64 = 30 * SECOND;
+/// A new leader does not know on which workers photos have failed. It counts one that holds a test for this many µs.
+const HANGS_AFTER: u64 = 10 * SECOND;
 /// S3 refuses a missing photo as it refuses all. A job with fewer photos left than this more likely lacks them.
 const DENIED_PHOTOS_MIN: u64 = 3;
 
@@ -69,6 +71,8 @@ pub(crate) struct Blockage {
     pub others_go_on: bool,
     /// The one photo that workers may get.
     test: Option<(JobId, u64)>,
+    /// When that photo was chosen.
+    test_since: Time,
     /// The live workers that have reported it. The test goes to another one if it can.
     failed_on: BTreeSet<WorkerId>,
     /// True if there is such another worker. Its machine must stay for the next test.
@@ -320,6 +324,10 @@ impl Blockages {
                 let is_blocked = blockage.jobs.get(id).is_some_and(|job| !job.is_spent);
                 !is_futile && is_blocked && live(*id).is_some_and(is_unended)
             });
+            let holder = |(id, task)| Some(state.runs.of_task(live(id)?.0, id, task)?.1.worker);
+            if cause.is_none() && now.0.saturating_sub(blockage.test_since.0) >= HANGS_AFTER {
+                blockage.failed_on.extend(blockage.test.and_then(holder));
+            }
             blockage
                 .failed_on
                 .retain(|worker| state.workers.live(*worker).is_some());
@@ -337,13 +345,13 @@ impl Blockages {
                 probe_max.max(FREE_PAUSE_MAX)
             };
             // A test that hangs on a sick worker must not keep a new one waiting.
-            blockage.test.take_if(|(id, task)| {
-                let run = live(*id).and_then(|(env, _)| state.runs.of_task(env, *id, *task));
-                blockage.has_untried && run.is_some_and(|(_, run)| blockage.failed_on.contains(&run.worker))
+            blockage.test.take_if(|test| {
+                blockage.has_untried
+                    && holder(*test).is_some_and(|worker| blockage.failed_on.contains(&worker))
             });
             let pause = (blockage.last.1.0.saturating_sub(blockage.since.0) / 2).clamp(PAUSE_MIN, longest);
             if !is_futile && blockage.test.is_none() && now.0.saturating_sub(blockage.last.1.0) >= pause {
-                blockage.test = blockage.next_test(state);
+                (blockage.test, blockage.test_since) = (blockage.next_test(state), now);
                 frees |= blockage.test.is_some();
             }
         }
