@@ -236,12 +236,17 @@ impl Model {
         if !open.key.is_empty() && self.keys.get(&key).is_some_and(known) {
             return;
         }
-        let (environment, photos) = (&entry.by.environment, open.photos.len().max(bulk::total(open)));
+        let (environment, photos) = (&entry.by.environment, open.photos.len());
         let live = |job: &&JobId| !self.is_over(**job);
         let jobs = || self.of(environment).filter(live).count() as u64;
         let max = self.quota(environment).jobs;
         let bytes = bytes_of_job(open);
         if self.tasks.len() as u64 >= max && jobs() >= max || !self.has_room(environment, photos, bytes) {
+            return;
+        }
+        // A stated total must fit the environment's limit at once. The cluster's limit only slows the appends down.
+        let total = bulk::total(open);
+        if total > 0 && self.waiting(self.of(environment)) + total > self.quota(environment).waiting {
             return;
         }
         self.keys.insert(key, (job, self.clock.now));

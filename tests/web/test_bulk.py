@@ -100,6 +100,7 @@ def test_a_table_that_has_grown_is_paid_once_and_its_traps_are_told(site: Site, 
     assert "results of 2 of 3" in said and "ids will appear twice" in said and "another type of `score`" in said
     assert site.query("grown/", "select count(*) from results") == [(3,)]
     assert submit("score\n1\n", "--to", "s3:/data/grown/").returncode == 2
+    assert "lacks a slash" in site.cluster.attempt("submit", "s3:/data/items.csv", "--recogniser", "noop").stderr
 
     stopped = submit("steps\n25\n", "--to", "s3://data/stopped/", "--quiet").stdout.strip()
     site.cluster.run("job", "cancel", stopped)

@@ -47,7 +47,7 @@ enum Place {
 
 impl Place {
     fn new(to: &str) -> Result<Place, Failure> {
-        if !super::submit::bulk::is_uri(to) {
+        if !crate::spec::has_scheme(to) {
             return Ok(Place::Folder(to.into()));
         }
         let whole = place::destination(to).ok();

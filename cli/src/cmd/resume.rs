@@ -9,7 +9,7 @@ use rebound_console::output::{clean, counted};
 use rebound_proto::v1::{Job, ResumeRequest, job_spec, resume_request};
 
 use super::select::Selection;
-use super::submit::bulk::max_usd;
+use super::submit::bulk::{destination_of, max_usd};
 use crate::spec::{self, ValueError};
 
 /// How many later jobs are searched for one with the same destination.
@@ -81,8 +81,7 @@ pub async fn run(ctx: &mut Context, args: &ResumeArgs) -> Result<Exit, Failure> 
 
 /// A later job with the same destination, among the [`LATER_JOBS_MAX`] newest. `None` also if a call fails.
 async fn later_writer(client: &Client, job: &Job) -> Option<u64> {
-    let destination = |job: &Job| Some(job.spec.as_ref()?.bulk.as_ref()?.destination.clone());
-    let own = destination(job).filter(|to| !to.is_empty())?;
+    let own = job.spec.as_ref().and_then(destination_of)?;
     let later = Selection::default()
         .find(client, job.id, LATER_JOBS_MAX)
         .await
@@ -90,6 +89,6 @@ async fn later_writer(client: &Client, job: &Job) -> Option<u64> {
     let writer = later
         .jobs
         .iter()
-        .find(|other| destination(other).as_ref() == Some(&own))?;
+        .find(|other| other.spec.as_ref().and_then(destination_of) == Some(own))?;
     Some(writer.id)
 }

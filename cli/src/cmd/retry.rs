@@ -104,11 +104,7 @@ fn describe(old: u64, spec: &JobSpec, new: &Submitted) -> String {
     let mut note = format!("Job {job} runs the {tasks} of job {old} again.");
     if spec.recogniser.contains('@') {
         note += &format!(" It keeps the version {}.", clean(&spec.recogniser));
-        if spec
-            .bulk
-            .as_ref()
-            .is_some_and(|bulk| !bulk.destination.is_empty())
-        {
+        if super::submit::bulk::destination_of(spec).is_some() {
             note += " For another version, submit the tasks again with --skip-done.";
         }
     }

@@ -86,7 +86,8 @@ impl PhotoCollector {
             Photos::Any(text) if has_scheme(text) && self.is_table(&hide_signature(text)) => {
                 match text.split_once("://") {
                     Some(("s3", _)) => self.add_s3_table(text),
-                    _ => Err(ValueError::from(
+                    None => self.add_one(text),
+                    Some(_) => Err(ValueError::from(
                         "is a table; name it by its path on this machine, or put it into S3",
                     )
                     .into()),
@@ -370,20 +371,26 @@ fn found(base: &Path, text: &str) -> Result<PathBuf, ValueError> {
     }
 }
 
-/// Whether a text is a URI, not a path.
+/// Whether a text is meant as a URI, not a path. That includes `s3:/x`, which must not become a folder named `s3:`.
 pub fn has_scheme(text: &str) -> bool {
-    text.split_once("://").is_some_and(|(scheme, _)| {
-        scheme.starts_with(|c: char| c.is_ascii_alphabetic())
-            && scheme
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
-    })
+    text.get(..3)
+        .is_some_and(|start| start.eq_ignore_ascii_case("s3:"))
+        || text.split_once("://").is_some_and(|(scheme, _)| {
+            scheme.starts_with(|c: char| c.is_ascii_alphabetic())
+                && scheme
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
+        })
 }
 
 /// Checks the URI of a photo.
 fn uri(text: &str) -> Result<String, ValueError> {
     let Some((scheme, rest)) = text.split_once("://") else {
-        return Err("is empty; write a path, a file:// URI or a URL".into());
+        let why = match text {
+            "" => "is empty; write a path, a file:// URI or a URL",
+            _ => "lacks a slash; write s3://BUCKET/KEY",
+        };
+        return Err(why.into());
     };
     let web = matches!(scheme, "http" | "https");
     if scheme != "file" && scheme != "s3" && !web {

@@ -86,6 +86,7 @@ impl PhotoCollector {
         if named == Some(Format::Parquet) || is_parquet(&listing.path) {
             return self.add_table(listing, &open(Format::Parquet)?);
         }
+        let format = named.unwrap_or(Format::Csv);
         let text = beginning(&listing.path).unwrap_or_default();
         let is_packed = listing.name.ends_with(".gz") || listing.name.ends_with(".zst");
         let takes_no_files = self
@@ -107,12 +108,12 @@ impl PhotoCollector {
                     }
                 }
             }
-            Shape::Header { .. } => self.add_table(listing, &open(named.unwrap_or(Format::Csv))?),
+            Shape::Header { .. } => self.add_table(listing, &open(format)?),
             Shape::Lines(first)
                 if takes_no_files
                     || ((named.is_some() || self.needs_rows()) && !self.begins_with_file(listing, first)) =>
             {
-                self.add_table(listing, &open(named.unwrap_or(Format::Csv))?)
+                self.add_table(listing, &open(format)?)
             }
             Shape::Lines(_) | Shape::Paths => self.add_list(listing),
         }

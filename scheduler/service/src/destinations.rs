@@ -17,6 +17,7 @@ use rebound_core::state::bulk::BulkStep;
 use rebound_core::types::JobId;
 use rebound_core::write::Deliver;
 use serde_json::json;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::backend::incidents::{self, Failure};
@@ -24,8 +25,10 @@ use crate::backend::{Consistency, FileError, FileStore, Host, Node, NodeError, R
 use crate::documents::DocumentStore;
 use crate::pauses::pauses;
 
-/// How often the leader looks for results to write.
+/// How often the leader looks for results to write, while a job has a destination.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Otherwise it waits for [`Destinations::wake`], but no longer than this. A job can begin after its call has given up.
+const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A part has at most so many results. So many are also written without a wait.
 const PART_ROWS: u64 = 100_000;
 /// Fewer results wait for a tenth of their job's age, within these bounds. So a long job makes few small files.
@@ -58,6 +61,8 @@ pub struct Destinations {
     pub(crate) documents: DocumentStore,
     /// The last error of each job whose results cannot be written.
     pub(crate) errors: Mutex<BTreeMap<JobId, String>>,
+    /// Tells the leader that a job with a destination has begun, or goes on.
+    pub(crate) wake: Notify,
 }
 
 /// When this leader writes a job's next part.
@@ -101,7 +106,9 @@ impl Destinations {
         self.errors().clear();
         loop {
             let origin = self.documents.origin(crate::DEFAULT_ENVIRONMENT);
-            if let Ok((mut open, _)) = self.node.read(origin, Consistency::Stale, ListDeliveries).await {
+            let listed = self.node.read(origin, Consistency::Stale, ListDeliveries).await;
+            let is_idle = listed.as_ref().is_ok_and(|(open, _)| open.is_empty());
+            if let Ok((mut open, _)) = listed {
                 let mut before = std::mem::take(&mut turns);
                 for delivery in &open {
                     let now = Instant::now();
@@ -129,7 +136,8 @@ impl Destinations {
                         self.record(&delivery, turn, outcome);
                     }
                 }
-                () = sleep(LOOK_EVERY) => {}
+                () = self.wake.notified() => {}
+                () = sleep(if is_idle { IDLE_MAX } else { LOOK_EVERY }) => {}
             }
         }
     }

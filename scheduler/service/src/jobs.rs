@@ -79,12 +79,16 @@ pub async fn open_job(
     }
     let mut origin = call.origin(timeout_us);
     origin.trace = trace.unwrap_or(origin.trace);
+    let is_bulk = open.bulk.is_some();
     let mut opened = service
         .node
         .write(origin, open)
         .await
         .inspect_err(|error| audit_place(service, call, "Jobs/Open", error))
         .map_err(|error| call.node_error(error))?;
+    if is_bulk {
+        service.destinations.wake.notify_one();
+    }
     (opened.placeable, opened.outlook) = call.prospects(opened.placeable, opened.outlook);
     Ok(opened)
 }
@@ -210,6 +214,7 @@ async fn resume(
         bulk::check_destination(service, call, timeout_us, &bulk.terms.destination).await?;
     }
     service.write(call, timeout_us, client::resume(request)).await?;
+    service.destinations.wake.notify_one();
     job_reply(service, call, timeout_us, job, 0)
         .await
         .map_err(ApiError::after_write)

@@ -98,6 +98,7 @@ impl Service {
                 receivers: backend.receivers.clone(),
                 documents: documents.clone(),
                 errors: Default::default(),
+                wake: Default::default(),
             },
             node: backend.node,
             host: backend.host,

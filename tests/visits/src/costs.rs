@@ -99,7 +99,7 @@ fn ten_jobs_of_twelve_tasks_cost_what_they_did() {
     use Cost::*;
     let expected = [
         (Allocations, 28_719),
-        (Requests, 97),
+        (Requests, 88),
         (Entries, 195),
         (Records, 1_329),
         (Bytes, 109_644),
@@ -156,7 +156,7 @@ fn ten_visits_of_twelve_photos_cost_what_they_did() {
     use Cost::*;
     let expected = [
         (Allocations, 480_918),
-        (Requests, 1_698),
+        (Requests, 1_617),
         (Entries, 1_212),
         (Records, 7_680),
         (Bytes, 1_865_166),

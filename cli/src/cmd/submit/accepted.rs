@@ -181,9 +181,9 @@ pub fn noun(spec: &JobSpec) -> &'static str {
 
 /// What a user may want after a submission. `watch` is the command that follows the job, unless it has ended.
 fn next_steps(job: u64, spec: &JobSpec, watch: &str) -> String {
-    match spec.bulk.as_ref().map_or("", |bulk| &bulk.destination) {
-        "" => format!("Next: {watch}rebound job results {job}   rebound job report {job}"),
-        to => {
+    match super::bulk::destination_of(spec) {
+        None => format!("Next: {watch}rebound job results {job}   rebound job report {job}"),
+        Some(to) => {
             let to = photo(to);
             clean(&format!(
                 "Next: {watch}duckdb -c \"from '{to}part-{job}-*.parquet'\""

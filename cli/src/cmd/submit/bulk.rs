@@ -32,13 +32,8 @@ pub struct BulkArgs {
     max_usd: Option<u64>,
 }
 
-/// True if a destination is meant as a URI, also with a lost slash. It must not become a folder named `s3:`.
-pub fn is_uri(text: &str) -> bool {
-    spec::has_scheme(text) || text.to_ascii_lowercase().starts_with("s3:")
-}
-
 fn destination(text: &str) -> Result<String, String> {
-    if is_uri(text) {
+    if spec::has_scheme(text) {
         return place::destination(text);
     }
     let mut folder = std::path::PathBuf::new();
@@ -52,6 +47,11 @@ fn destination(text: &str) -> Result<String, String> {
         }
     }
     place::destination(&file_uri(&folder))
+}
+
+/// Where a job's results go, if anywhere.
+pub fn destination_of(spec: &JobSpec) -> Option<&str> {
+    Some(spec.bulk.as_ref()?.destination.as_str()).filter(|to| !to.is_empty())
 }
 
 /// Parses a limit on cost, and gives it in millionths of USD.
