@@ -246,6 +246,13 @@ mod tests {
         assert!(violations.is_empty(), "{violations:#?}");
     }
 
+    /// In this seed the only agent says hello just before the new cluster gets its version.
+    #[test]
+    fn a_worker_that_joins_while_the_version_rises_takes_pushed_versions() {
+        let violations = run_seed(12_830_515, &FaultFilter::default()).violations;
+        assert!(violations.is_empty(), "{violations:#?}");
+    }
+
     /// `make check` runs this after a change of the core. The next test has other seeds.
     #[test]
     fn six_seeds_hold_the_invariants() {

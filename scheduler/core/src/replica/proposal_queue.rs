@@ -37,7 +37,9 @@ impl ProposalQueue {
         match proposal.origin {
             // A retirement must not overtake the writes that count on its visits.
             Origin::Request(_) | Origin::Retire | Origin::Recall(_) => &mut self.clients,
-            Origin::Hello(_) | Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty => &mut self.own,
+            Origin::Hello(..) | Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty => {
+                &mut self.own
+            }
         }
     }
 
@@ -153,7 +155,7 @@ mod tests {
     #[test]
     fn too_much_or_too_old_is_overload() {
         const AGE: u64 = 7;
-        let (client, worker) = (Origin::Request(RequestId(1)), Origin::Hello(RequestId(1)));
+        let (client, worker) = (Origin::Request(RequestId(1)), Origin::Hello(RequestId(1), 1));
         let mut waiting = ProposalQueue::default();
         assert_eq!(waiting.is_overloaded(client, u64::MAX, 0, AGE), None);
         waiting.push(5, of(client, 10));

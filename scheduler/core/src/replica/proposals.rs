@@ -45,8 +45,8 @@ impl Proposal {
 pub(super) enum Origin {
     /// A client's question.
     Request(RequestId),
-    /// A joining worker's question.
-    Hello(RequestId),
+    /// A joining worker's question, and the cluster's version when it asked.
+    Hello(RequestId, u16),
     /// A worker's report.
     Results,
     /// A plan that assigns tasks.
@@ -64,7 +64,7 @@ pub(super) enum Origin {
 impl Origin {
     pub fn request_id(self) -> Option<RequestId> {
         match self {
-            Origin::Request(request_id) | Origin::Hello(request_id) => Some(request_id),
+            Origin::Request(request_id) | Origin::Hello(request_id, _) => Some(request_id),
             _ => None,
         }
     }
@@ -239,10 +239,15 @@ impl Replica {
         out: &mut Output,
     ) {
         match (origin, reply) {
-            (Origin::Hello(request_id), Ok(Reply::Joined { worker })) => {
+            // The join lacks what the newer version knows of a worker, so the agent must say hello again.
+            (Origin::Hello(request_id, version), Ok(_)) if version != self.state.version() => {
+                let leader = Some(self.config.id);
+                self.answer(request_id, Err(RequestError::NotLeader { leader }), out)
+            }
+            (Origin::Hello(request_id, _), Ok(Reply::Joined { worker })) => {
                 self.welcome(request_id, worker, out)
             }
-            (Origin::Request(request_id) | Origin::Hello(request_id), reply) => {
+            (Origin::Request(request_id) | Origin::Hello(request_id, _), reply) => {
                 let reply = self.submit_ended(request_id, reply);
                 let answer = reply.map(|reply| Answer::Applied {
                     placeable: self.placeable(&reply),

@@ -63,7 +63,8 @@ impl Replica {
             }
             None => {
                 let command = Command::WorkerJoined(join);
-                self.propose_for(Origin::Hello(request_id), by, TraceId::default(), command, out);
+                let origin = Origin::Hello(request_id, self.state.version());
+                self.propose_for(origin, by, TraceId::default(), command, out);
             }
         }
     }
