@@ -9523,6 +9523,30 @@ pub struct SignInReply {
     /// A bearer token, which a browser keeps as its cookie.
     #[prost(string, tag = "1")]
     pub session: ::prost::alloc::string::String,
+    /// What a test has found. A test signs nobody in.
+    #[prost(message, optional, tag = "2")]
+    pub test: ::core::option::Option<SignInTest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignInTest {
+    /// All that the provider has said, as a JSON object.
+    #[prost(string, tag = "1")]
+    pub claims: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The role that a new person with this account gets; empty: none, and `refusal` says why.
+    #[prost(string, tag = "4")]
+    pub role: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub refusal: ::prost::alloc::string::String,
+    /// Whether the checks notice a leaver: yes | perhaps | no.
+    #[prost(string, tag = "6")]
+    pub notices_leavers: ::prost::alloc::string::String,
+    /// Why not, unless they do.
+    #[prost(string, tag = "7")]
+    pub doubt: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignOutRequest {
@@ -9731,7 +9755,7 @@ pub struct Holder {
     /// What the audit log and certificates call her. It never changes.
     #[prost(string, tag = "10")]
     pub handle: ::prost::alloc::string::String,
-    /// Her account at the provider: confirmed | unchecked | lapsed | refused; empty: she has none.
+    /// Her account at the provider: confirmed | unchecked | lapsed | no-group | refused; empty: she has none.
     #[prost(string, tag = "11")]
     pub account: ::prost::alloc::string::String,
 }
@@ -9929,10 +9953,22 @@ pub struct Provider {
     pub check_seconds: u32,
     #[prost(uint32, tag = "9")]
     pub grace_seconds: u32,
+    /// The scopes beside `openid`; empty: the usual ones.
+    #[prost(string, repeated, tag = "10")]
+    pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The claim with a person's groups; empty: `roles` and `groups`.
+    #[prost(string, tag = "11")]
+    pub role_claim: ::prost::alloc::string::String,
+    /// Audiences that an ID token may have beside the client.
+    #[prost(string, repeated, tag = "12")]
+    pub audiences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The certificates of a private authority, in PEM; empty: the system's.
+    #[prost(string, tag = "13")]
+    pub authority: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupRole {
-    /// A value of the claim `roles` or `groups`.
+    /// A value of the claim with the groups.
     #[prost(string, tag = "1")]
     pub group: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -9950,6 +9986,47 @@ pub struct SetProviderRequest {
     /// Absent: removes the provider.
     #[prost(message, optional, tag = "2")]
     pub provider: ::core::option::Option<Provider>,
+    /// True: only say what would change.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+}
+/// What new settings do to a person.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccessChange {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+    /// Empty: she loses access.
+    #[prost(string, tag = "3")]
+    pub new_role: ::prost::alloc::string::String,
+    /// False: her groups are not known now, so she may keep her role.
+    #[prost(bool, tag = "4")]
+    pub is_certain: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RefusedSignIn {
+    #[prost(uint64, tag = "1")]
+    pub at_us: u64,
+    /// Empty if the provider has not said who it was.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub why: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinUsersRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub environment: ::prost::alloc::string::String,
+    /// Each is a name or an id. Only the second has an account.
+    #[prost(string, tag = "3")]
+    pub invited: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub connected: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProviderReply {
@@ -9959,8 +10036,17 @@ pub struct ProviderReply {
     /// Why the last check of its people failed; empty: it did not.
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
+    /// The settings before the last change, if issuer and client were the same.
+    #[prost(message, optional, tag = "3")]
+    pub previous: ::core::option::Option<Provider>,
+    /// Only in the answer to `SetProvider`.
+    #[prost(message, repeated, tag = "4")]
+    pub changes: ::prost::alloc::vec::Vec<AccessChange>,
+    /// The last refusals under this leader, the newest first.
+    #[prost(message, repeated, tag = "5")]
+    pub refusals: ::prost::alloc::vec::Vec<RefusedSignIn>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BeginSignInRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
@@ -9974,6 +10060,12 @@ pub struct BeginSignInRequest {
     /// True: the account becomes that of the caller, who must have a session.
     #[prost(bool, tag = "5")]
     pub connect: bool,
+    /// True: the provider has refused a scope. Ask only for those that it lists.
+    #[prost(bool, tag = "6")]
+    pub listed_scopes_only: bool,
+    /// Tests these settings without saving them. The caller must be an operator.
+    #[prost(message, optional, tag = "7")]
+    pub test: ::core::option::Option<Provider>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BeginSignInReply {
@@ -10437,6 +10529,28 @@ pub mod access_client {
                 .insert(GrpcMethod::new("rebound.v1.Access", "ForgetUser"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes one person of an invited one and one with an account at the provider. Returns her.
+        pub async fn join_users(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JoinUsersRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/JoinUsers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "JoinUsers"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Says which of the names in a list of stores match nobody with access.
         pub async fn unmatched(
             &mut self,
@@ -10652,6 +10766,11 @@ pub mod access_server {
         async fn forget_user(
             &self,
             request: tonic::Request<super::ForgetUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status>;
+        /// Makes one person of an invited one and one with an account at the provider. Returns her.
+        async fn join_users(
+            &self,
+            request: tonic::Request<super::JoinUsersRequest>,
         ) -> std::result::Result<tonic::Response<super::Holder>, tonic::Status>;
         /// Says which of the names in a list of stores match nobody with access.
         async fn unmatched(
@@ -11453,6 +11572,49 @@ pub mod access_server {
                     };
                     Box::pin(fut)
                 }
+                "/rebound.v1.Access/JoinUsers" => {
+                    #[allow(non_camel_case_types)]
+                    struct JoinUsersSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::JoinUsersRequest>
+                    for JoinUsersSvc<T> {
+                        type Response = super::Holder;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JoinUsersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::join_users(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = JoinUsersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/rebound.v1.Access/Unmatched" => {
                     #[allow(non_camel_case_types)]
                     struct UnmatchedSvc<T: Access>(pub Arc<T>);
@@ -12038,9 +12200,12 @@ pub struct VisitFindings {
     /// True if the photos show only a part of a shelf that an earlier visit saw.
     #[prost(bool, tag = "8")]
     pub part_of_shelf: bool,
-    /// Actions and gaps that have no answer.
+    /// Actions and gaps that have no answer. A competitor's gap does not count.
     #[prost(uint32, tag = "9")]
     pub undone: u32,
+    /// The score if all that is open is good news. Absent for a report of an earlier version.
+    #[prost(double, optional, tag = "10")]
+    pub score_at_most: ::core::option::Option<f64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportRequest {

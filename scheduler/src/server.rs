@@ -204,6 +204,12 @@ impl Server {
             handle.watch_leader(),
         ));
         tokio::spawn(application.carry_out(ordered));
+        tokio::spawn(crate::tasks::erasing::run(
+            config.clone(),
+            users.clone(),
+            Arc::downgrade(&disk),
+            control.clone(),
+        ));
         let samples = Samples::new(&config.data_dir, &peers, roster.clone());
         tokio::spawn(service.sample_map(samples, handle.watch_leader()));
         let drivers = Drivers {

@@ -4,6 +4,7 @@ pub mod alarm_mail;
 pub mod alarms;
 pub mod backups;
 pub mod cloudwatch;
+pub mod erasing;
 pub mod market;
 pub mod notices;
 pub mod outlets;

@@ -62,7 +62,8 @@ pub struct Texts {
     pub retake: fn(usize, &str) -> String,
     /// Asks for a product by its name. The flag says that its family was seen.
     pub question: fn(&str, bool) -> String,
-    pub gap: &'static str,
+    /// The task of a gap, with the name of its likeliest product. The flag says that it is a competitor's.
+    pub gap: fn(Option<&str>, bool) -> String,
     pub cents_unread: &'static str,
     pub request: fn(&Subject) -> String,
     pub warning: fn(&Problem) -> String,
@@ -110,8 +111,6 @@ pub struct Texts {
     pub on_word: &'static str,
     /// Follows the score without these.
     pub on_photos: &'static str,
-    /// Stands before a figure that open products may still raise.
-    pub at_least: &'static str,
     pub offer: &'static str,
     /// Says that photos were taken for [`SceneKind::Other`].
     pub not_main_shelf: &'static str,
@@ -172,9 +171,9 @@ impl Texts {
     pub fn stock(&self, counts: MustStockCounts) -> String {
         let [found, missing, open, of] = self.stock_words;
         let parts = [
+            (counts.missing, missing),
             (counts.present.saturating_sub(counts.on_word), found),
             (counts.on_word, self.on_word),
-            (counts.missing, missing),
             (counts.open(), open),
         ];
         let parts = parts
@@ -222,6 +221,14 @@ impl Texts {
             rounded
         };
         format!("{whole}{}", self.percent)
+    }
+
+    /// `90–95%`, or one percentage if both ends round to it.
+    pub fn range(&self, ends: [f64; 2]) -> String {
+        match ends.map(|end| self.percent(end)) {
+            [least, most] if least == most => most,
+            [least, most] => format!("{}–{most}", least.trim_end_matches(self.percent)),
+        }
     }
 
     /// A whole number, with a separator between groups of three digits.

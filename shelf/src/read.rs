@@ -180,7 +180,7 @@ fn photo<'a>(
     }
     let free = |gap: &Gap| {
         let area = holes::without_packs(gap.area, &shelf.facings)?;
-        Some(Gap { area, ..*gap })
+        (!holes::is_above_fixture(area, &shelf)).then_some(Gap { area, ..*gap })
     };
     shelf.gaps = shelf.gaps.iter().filter_map(free).collect();
     shelf.faults = faults::faults(recognised, scene, &shelf);

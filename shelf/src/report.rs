@@ -20,6 +20,7 @@ mod abbreviations;
 mod actions;
 mod align;
 mod amend;
+mod answered;
 mod assortment;
 mod bays;
 mod bounds;
@@ -61,6 +62,7 @@ mod unknown;
 mod vacancy;
 mod warnings;
 
+pub use answered::{Asked, TaskKind};
 pub use assortment::{Listing, Presence};
 pub use bounds::{Bound, Bounds};
 pub use displays::{DisplayCheck, WhyNoDisplays};
@@ -140,6 +142,9 @@ pub struct Report {
     /// Photos that the rep should add: the rest of a shelf, and agreed displays.
     #[serde(default)]
     pub requests: Vec<PhotoRequest>,
+    /// Answers to what only earlier revisions have asked. A refilled product that a later photo shows is no action any more.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub earlier_answers: Vec<Answer>,
     pub figures: Figures,
     /// The shares of main shelves and coolers. Those of displays are in their sections.
     pub shares: Vec<Share>,
@@ -301,9 +306,10 @@ pub struct Figures {
     /// and displays. Figures that were not measured are left out of the mean. Within the score for share targets, each
     /// target counts by its weight.
     pub perfect_store: Option<f64>,
-    /// The score to show to people: see [`Report::score_at_least`].
+    /// The ends of the score's range: see [`Report::score_range`].
     pub perfect_store_at_least: Option<f64>,
-    /// That score without what rests only on the rep's word.
+    pub perfect_store_at_most: Option<f64>,
+    /// The lower end without what rests only on the rep's word.
     pub perfect_store_on_photos: Option<f64>,
     /// The figures to show to people. They keep in their denominators what could not be checked.
     #[serde(default)]

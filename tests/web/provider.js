@@ -8,6 +8,7 @@ import Provider from "oidc-provider";
 import { createMemoryAdapter } from "oidc-provider/lib/adapters/memory_adapter.js";
 
 const issuers = new Map();
+const refused = new Set();
 const newKey = () => generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
 
 /** Gives the issuer a new key. Its sessions and tokens stay. */
@@ -17,7 +18,7 @@ function start(name, state) {
     adapter: (state.adapter ??= createMemoryAdapter()),
     clients: [{ client_id: "rebound", client_secret: "secret", redirect_uris: state.redirects, grant_types: ["authorization_code", "refresh_token"] }],
     jwks: { keys: [{ ...state.key.export({ format: "jwk" }), kid: randomUUID() }] },
-    claims: { email: ["email"], groups: ["groups", "hasgroups"] },
+    claims: { email: ["email"], groups: ["groups", "hasgroups", "realm_access"] },
     cookies: { keys: ["test"] },
     features: { devInteractions: { enabled: false } },
     interactions: { url: () => `/${name}/login` },
@@ -28,7 +29,16 @@ function start(name, state) {
   });
   state.provider.use(async (context, next) => {
     await next();
+    // LemonLDAP::NG refuses a leaver's token only once.
+    const token = context.oidc?.params?.refresh_token;
+    if (token && context.body?.error === "invalid_grant") {
+      if (refused.has(token)) context.body = { error: "invalid_request" };
+      refused.add(token);
+    }
     if (!context.body?.id_token) return;
+    // Some providers send an ID token with a refresh only if it names the scopes, and some never.
+    const { grant_type, scope } = context.oidc.params;
+    if (grant_type === "refresh_token" && (!scope || state.noIdToken)) return void delete context.body.id_token;
     const { signer, copy, ...claims } = state.forgery ?? {};
     const [head, body] = (state.lastToken = context.body.id_token).split(".");
     const signed = `${head}.${Buffer.from(JSON.stringify({ ...JSON.parse(Buffer.from(body, "base64url")), ...claims })).toString("base64url")}`;

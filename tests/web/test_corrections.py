@@ -108,7 +108,9 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
 ) -> None:
     team.visit("a", "101", (AISLE, None))
     open_as_rep(phone, team, "a")
-    expect(phone.get_by_text("Unchecked: recognition")).to_be_attached()
+    phone.get_by_role("button", name="How this is counted").first.click()
+    expect(phone.get_by_text("Nobody has checked them")).to_be_visible()
+    phone.keyboard.press("Escape")
     phone.route("**/corrections", lambda route: route.fulfill(status=503), times=1)
     phone.get_by_text("Photos (1)").click()
     tap(phone, "Photo 1")
@@ -138,7 +140,7 @@ def test_a_rep_corrects_on_her_photo_and_head_office_approves(
     desktop.get_by_role("heading", name="All named products").click()
     tap(desktop, "Tea our1")
     tap(desktop, "This product is not here")
-    expect(desktop.get_by_text("9 found, 1 missing, of 10")).to_be_attached()
+    expect(desktop.get_by_text("1 missing, 9 found")).to_be_attached()
 
 
 def test_the_buttons_stay_under_her_finger_when_a_corrected_pack_leaves_the_list(team, phone):

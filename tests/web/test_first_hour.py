@@ -39,13 +39,17 @@ def test_the_first_steps_lead_from_empty_files_to_a_visit(cluster, environment, 
             expect(page.locator("dialog")).not_to_contain_text("Boss")
         page.locator("dialog button.primary").click()
         page.get_by_role("link", name="Back to the first steps").click()
+    tap(page, "All our products, in all stores")
+    expect(page.locator(".steps .badge")).to_have_count(4)
+    listed = cluster.client("reader", environment).get("/v1/catalogues/newest/files/must_stock.csv")
+    assert "4711" in listed.text
     tap(page, "Invite people")
     page.get_by_label("Or a file").set_input_files(
         {"name": "people.csv", "mimeType": "text/csv", "buffer": people + b"rep-1,,\r\n"}
     )
     for button in ["Check the list", "Make 1 link", "Done", "Yes"]:
         tap(page, button)
-    expect(page.locator(".steps .badge")).to_have_count(4)
+    expect(page.locator(".steps .badge")).to_have_count(5)
     page.get_by_role("link", name="Begin a visit").click()
     with page.expect_response(lambda reply: reply.request.method == "PUT"):
         tap(page, "Ring")

@@ -21,7 +21,7 @@ from harness import Cluster, clusters, until
 
 TODAY = datetime.datetime.now(datetime.UTC).date()
 FIRST = TODAY - datetime.timedelta(days=45)
-TABLES = ["visits", "products", "shares", "displays", "actions", "reviews"]
+TABLES = ["visits", "products", "shares", "displays", "actions", "answers", "reviews"]
 STORES = [str(number) for number in range(101, 109)]
 # Its result is the photo itself, so a test writes what the detector has seen.
 ECHO = """
@@ -296,6 +296,8 @@ def expected(
             queries["score"] = figure(latest("visits", "score is not null", ""), "avg(score)")
             scored = latest("visits", "true", "", "not spot_check and (score is not null or unanswered > 0)")
             queries["score_at_least"] = figure(scored, "avg(coalesce(score_at_least, 0))")
+            best = "coalesce(score_at_most, if(score_at_least = score, score, 1))"
+            queries["score_at_most"] = figure(scored, f"avg({best})")
             queries["planogram"] = ratio("facings_as_planned", "facings_planned")
             queries["displays"] = ratio("displays_found", "displays_agreed")
             # Invented visits lack the newer columns, as those of earlier builds do.

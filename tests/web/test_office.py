@@ -131,26 +131,31 @@ def check_figures(place: Locator, row: dict[str, Any]) -> None:
     """The place shows each figure of the row with its denominator."""
     assert row["figures"]
     # A bound takes the place of its plain figure.
-    for name, figure in {name.split("_at_")[0]: one for name, one in sorted(row["figures"].items())}.items():
+    figures = {name: figure for name, figure in sorted(row["figures"].items()) if name != "score_at_most"}
+    for name, figure in {name.split("_at_")[0]: figure for name, figure in figures.items()}.items():
         if name == "uncertain":
             continue
-        value = Decimal(str(figure["value"]))
+        value, of, unknown = Decimal(str(figure["value"])), figure["of"], figure.get("open", 0)
         if name in ["median", "lowest", "highest"]:
             shown = f"{value.quantize(Decimal('0.01'), ROUND_HALF_UP)} {row['key']['currency']}"
         else:
             shown = f"{(value * 100).quantize(Decimal('0.1'), ROUND_HALF_UP)}%"
-        part = f"{figure['count']:,} of" if "count" in figure else "from"
-        if figure.get("open"):
-            part = rf"[\d,]+ \w+, {figure['open']:,} open, of"
-        expect(place.locator(f"[data-figure={name}] .value")).to_have_text(shown)
-        expect(place.locator(f"[data-figure={name}] .basis")).to_have_text(re.compile(f"^{part} {figure['of']:,} "))
+        basis = f"^{figure['count']:,} of {of:,} " if "count" in figure else f"^from {of:,} "
+        if unknown:
+            good = of - figure["count"] if name == "out_of_stock" else figure["count"]
+            basis = rf"\b{good:,} [a-z ]+, {unknown:,} \w+$"
+            other = value + Decimal(-unknown if name == "out_of_stock" else unknown) / of
+            ends = dict.fromkeys(str((end * 100).quantize(1, ROUND_HALF_UP)) for end in sorted([value, other]))
+            shown = "–".join(ends) + "%" if unknown < of else re.compile("^No")
+        expect(place.locator(f"[data-figure={name}] :is(.value, .absent)").last).to_have_text(shown)
+        expect(place.locator(f"[data-figure={name}] .basis")).to_have_text(re.compile(basis))
 
 
 def test_it_begins_with_what_changed_most_and_each_view_has_the_apis_figures(
     office: Cluster, desktop: Page, step: Step
 ) -> None:
     page = desktop
-    sign_in(page, office, "invented")
+    sign_in(page, office, "invented", "period=month")
     step(page, "overview")
     expect(page.get_by_text("include invented visits")).to_be_visible()
     changes = (
@@ -348,10 +353,10 @@ def test_a_figure_leads_to_its_visit_report_and_photos(office: Cluster, desktop:
     page, api = desktop, office.client()
     until("the visit's facts", lambda: api.get("/v1/insight/availability").json()["rows"], seconds=60)
     sign_in(page, office, "default", "view=availability")
-    expect(page.locator(".tiles [data-figure=out_of_stock] a")).to_have_text("1 missing, 1 open, of 5 checks")
+    expect(page.locator(".tiles [data-figure=out_of_stock] a")).to_have_text("1 missing, 3 found, 1 open")
     expect(page.locator(".tiles [data-figure=checked]")).to_contain_text("1 not checked")
     jam = page.locator(".breakdown tr", has_text="jam0")
-    expect(jam.locator("[data-figure=out_of_stock]")).to_contain_text("0 missing, 1 open, of 1")
+    expect(jam.locator("[data-figure=out_of_stock]")).to_contain_text("0 found, 1 open")
     step(page, "one-visit")
 
     page.locator(".breakdown tr", has_text=MARKUP).locator("[data-figure=out_of_stock] a").click()

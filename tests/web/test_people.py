@@ -35,6 +35,7 @@ def test_the_last_of_130_reps_can_be_found_and_revoked(new_cluster: Callable[...
     expect(page.get_by_text("100 of 132")).to_be_visible()
     page.get_by_role("searchbox").fill("REP 129")
     expect(page.locator("main ul > li")).to_have_count(1)
+    button(page, "Change").click()
     button(page, "Revoke").click()
     button(page.get_by_role("dialog"), "Revoke").click()
     expect(page.get_by_text("Nobody matches.")).to_be_visible()

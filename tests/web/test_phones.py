@@ -93,17 +93,19 @@ def test_a_reload_at_the_first_tile_keeps_all_eight_photos(north, phone):
 def test_what_an_earlier_release_has_queued_arrives(north, network, phone):
     north.sign_in(phone)
     phone.goto(f"{network.url}/healthz")
+    # That release wrote her name, which is the handle of everybody whom it knew.
+    handle = phone.evaluate("async () => (await (await fetch('/v1/session')).json()).handle")
     phone.evaluate(
-        """([environment, bytes]) => new Promise((resolve) => (indexedDB.open("rebound", 1).onsuccess = ({target}) => {
+        """([owner, bytes]) => new Promise((resolve) => (indexedDB.open("rebound", 1).onsuccess = ({target}) => {
           const outbox = target.result.transaction("outbox", "readwrite").objectStore("outbox");
-          const all = {owner: JSON.stringify([environment, "rep-1"]), visit: "v", method: "PUT"};
+          const all = {owner: JSON.stringify(owner), visit: "v", method: "PUT"};
           const jpeg = new Uint8Array(bytes).buffer;
           outbox.add({...all, kind: "open", url: "/v1/visits/v", json: {store: "101", date: "2026-01-05"}});
           outbox.add({...all, kind: "photo", url: "/v1/visits/v/photos/p", subject: "p", jpeg});
           outbox.add({...all, kind: "done", url: "/v1/visits/v/done", method: "POST"});
           outbox.transaction.oncomplete = () => resolve();
         }))""",
-        [north.environment, list(jpeg(40))],
+        [[north.environment, handle], list(jpeg(40))],
     )
     phone.goto(f"{network.url}/rep")
     until("the visit is complete", lambda: north.visits().get("v", {}).get("state") == "complete")

@@ -37,6 +37,7 @@ def test_a_renamed_rep_keeps_her_token_her_visits_and_her_stores(team, desktop, 
     her = people(api)["page-rep"]["id"]
     sign_in(desktop, team.cluster, team.environment, role="operator")
     desktop.goto(team.cluster.url)
+    desktop.get_by_role("listitem").filter(has_text="page-rep").get_by_role("button", name="Change").click()
     tap(desktop, "Rename")
     desktop.get_by_label("New name").fill('Süd "1"')
     tap(desktop, "Rename")
@@ -50,9 +51,8 @@ def test_a_renamed_rep_keeps_her_token_her_visits_and_her_stores(team, desktop, 
     assert team.visit("b", "101", (AISLE[1:], None))["rep"] == 'Süd "1"'
     assert list(team.view("share", "share", "rep")) == ['Süd "1"']
     assert api.get("/v1/exports/visits.csv").text.count('"Süd ""1"""') == 2
-    assert [
-        api.patch(f"/v1/people/{her}", json={"name": name}).status_code for name in ["page-operator", " ", "x" * 65]
-    ] == [400] * 3
+    for name in ["page-operator", "page-\u200boperator", "(forgotten 1)", " ", "x" * 65]:
+        assert api.patch(f"/v1/people/{her}", json={"name": name}).status_code == 400, name
 
 
 def test_a_namesake_gets_neither_the_leavers_visits_nor_her_queue(north, network, phone):
@@ -156,6 +156,7 @@ def test_a_forgotten_name_stays_only_in_the_audit_log(team, desktop, tmp_path):
     sign_in(desktop, cluster, team.environment, role="operator")
     desktop.goto(cluster.url)
     desktop.get_by_label("Search people").fill("second")
+    tap(desktop, "Change")
     tap(desktop, "Forget")
     tap(desktop, "Forget")
     expect(desktop.get_by_text("Nobody matches")).to_be_visible()
@@ -171,10 +172,40 @@ def test_a_forgotten_name_stays_only_in_the_audit_log(team, desktop, tmp_path):
     assert places("rebuilt") == {"audit list"}
 
 
+def test_a_leavers_stores_are_handed_over_and_a_store_is_edited(team, desktop, step):
+    api = team.cluster.client("operator", team.environment)
+    for name in ["page-rep", "successor"]:
+        api.post(f"/v1/people/{name}/links", json={"role": "rep"}).raise_for_status()
+    api.delete("/v1/people/page-rep").raise_for_status()
+    sign_in(desktop, team.cluster, team.environment, role="operator")
+    desktop.goto(team.cluster.url)
+    desktop.get_by_label("Show those who have left").check()
+    tap(desktop, "Change")
+    step(desktop, "person")
+    tap(desktop, "Hand over her stores")
+    desktop.get_by_label("Their new rep").select_option("successor")
+    expect(desktop.get_by_label("102 Northmart")).to_be_checked()
+    step(desktop, "hand-over")
+    tap(desktop, "Hand over")
+    expect(desktop.get_by_role("dialog")).to_have_count(0)
+    desktop.goto(f"{team.cluster.url}/office#view=overview&store=102")
+    tap(desktop, "Edit store 102")
+    desktop.get_by_label("City").fill("Bonn")
+    step(desktop, "edit-store")
+    tap(desktop, "Save")
+    expect(desktop.get_by_text("Mill Lane 7 · Bonn")).to_be_visible()
+    stores = api.get("/v1/stores").json()["stores"]
+    assert [(store["rep"], store["city"]) for store in stores] == [("rep-2", "Ulm"), ("successor", "Bonn"), ("", "")]
+    assert api.patch("/v1/stores", json={"stores": ["101", "999"], "city": "Jena"}).status_code == 404
+    assert api.get("/v1/stores").json()["stores"] == stores
+
+
 def test_head_office_deletes_one_photo_with_what_it_has_taught(team, desktop, step):
     team.visit("a", "101", (AISLE, None), (AISLE[5:], "cooler"))
     api = team.cluster.client("operator", team.environment)
     correct(api, "a")
+    rep = team.cluster.client("rep", team.environment, name="page-rep")
+    assert rep.delete("/v1/visits/a/photos").status_code == 403
     shares = api.get("/v1/visits/a/report").json()["shares"]
     [learnt] = api.get("/v1/learnt-pictures").json()["pictures"]
     sign_in(desktop, team.cluster, team.environment, "view=feed&visit=a", "operator")

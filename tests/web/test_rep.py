@@ -86,9 +86,9 @@ def test_a_visit_survives_a_dead_spot_a_reload_and_the_leaders_death(
     page.get_by_role("button", name="Close").click()
     page.context.set_offline(True)
     page.locator(".actions").get_by_role("button", name="Done").first.click()
-    expect(page.locator(".actions .badge")).to_have_text("Done")
+    expect(page.locator(".actions li .badge")).to_have_text("Done")
     page.reload()
-    expect(page.locator(".actions .badge")).to_have_text("Done")
+    expect(page.locator(".actions li .badge")).to_have_text("Done")
     page.context.set_offline(False)
     expect(page.get_by_text("No connection.")).to_be_hidden(timeout=READ_MS)
     until(
@@ -215,7 +215,8 @@ def test_an_operator_adds_a_rep_whose_link_works_once_and_revokes_her(
     expect(late.get_by_role("alert")).to_contain_text("used already")
     step(late, "14-link-used")
 
-    person.get_by_role("button", name="Revoke").click()
+    person.get_by_role("button", name="Change").click()
+    operator.get_by_role("button", name="Revoke").click()
     operator.get_by_role("dialog").get_by_role("button", name="Revoke").click()
     expect(person).to_be_hidden()
     cluster.settle()

@@ -108,7 +108,8 @@ def test_a_reviewer_answers_with_one_key_each(team: Team, desktop: Page, step: C
     page.on("request", lambda one: sent.append(one.post_data_json) if one.url.endswith("/answer") else None)
     visit(team, "a", ["101", "102", "103"])
     sign_in(page, team.cluster, team.environment, role="operator")
-    expect(page.locator("[data-figure=share] .reviewed")).to_have_text("Not reviewed")
+    expect(page.locator("[data-figure=share] .value")).to_be_visible()
+    expect(page.locator(".reviewed")).to_have_count(0)
     page.locator(".menu .review").click()
     page.get_by_role("button", name="Review packs").click()
 
@@ -137,5 +138,6 @@ def test_a_reviewer_answers_with_one_key_each(team: Team, desktop: Page, step: C
     step(page, "accuracy")
     page.locator(".menu .overview").click()
     expect(page.locator("[data-figure=share] .reviewed")).to_contain_text("Corrected")
-    expect(page.locator("[data-figure=availability] .reviewed")).to_contain_text("Too few answers")
+    # It has too few answers.
+    expect(page.locator("[data-figure=availability] .reviewed")).to_have_count(0)
     step(page, "corrected")

@@ -71,6 +71,10 @@ CASES = {
     "PUT /v1/sign-in/{environment}": Case(
         ANYBODY, (404,), {"json": {"attempt": "", "code": "", "state": ""}}, {"environment": "none"}
     ),
+    "POST /v1/people/{name}/join": Case(OPERATE, (404,), {"json": {"account": "b"}}, names={"name": "nobody"}),
+    "PUT /v1/sign-in/{environment}/test": Case(
+        ANYBODY, (404,), {"json": {"attempt": "", "code": "", "state": ""}}, {"environment": "none"}
+    ),
     "GET /v1/environment/provider": Case(READ_VISIT),
     "PUT /v1/environment/provider": Case(OPERATE, (400,), {"json": {"issuer": "", "client_id": ""}}),
     "DELETE /v1/environment/provider": Case(OPERATE, (204,)),
@@ -100,7 +104,7 @@ CASES = {
     "HEAD /v1/uploads/{upload}": Case(VISIT, (404,), names={"upload": "missing"}),
     "PATCH /v1/uploads/{upload}": Case(VISIT, (404,), {"headers": {"Upload-Offset": "0"}}, {"upload": "missing"}),
     "GET /v1/visits/{id}/photos/{photo}": Case(READ_REPORT),
-    "DELETE /v1/visits/{id}/photos/{photo}": Case(VISIT, (204, 404), names={"photo": "missing"}),
+    "DELETE /v1/visits/{id}/photos/{photo}": Case(VISIT, (204, 404), names={"id": "empty", "photo": "missing"}),
     "DELETE /v1/visits/{id}/photos": Case(VISIT, (204,), names={"id": "empty"}),
     "PUT /v1/visits/{id}/store": Case(OPERATE, request={"json": {"store": "S1"}}),
     "DELETE /v1/visits/{id}": Case(OPERATE, (404,), names={"id": "missing"}),
@@ -115,6 +119,7 @@ CASES = {
     "GET /v1/corrections": Case(READ),
     "GET /v1/pictures/{digest}": Case(READ_REPORT),
     "PUT /v1/products/{sku}/picture": Case(OPERATE, request={"content": PICTURE}),
+    "PATCH /v1/stores": Case(OPERATE, request={"json": {"stores": []}}),
     "GET /v1/catalogues": Case(READ_VISIT),
     "GET /v1/catalogues/{revision}": Case(READ_VISIT),
     "GET /v1/catalogues/{revision}/files/{name}": Case(READ_VISIT, names={"name": "products.csv"}),

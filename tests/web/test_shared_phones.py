@@ -62,7 +62,8 @@ def test_an_old_tab_of_an_operator_changes_nothing_for_the_next_tenant(north, so
     for tenant in (north, south):
         link(tenant.cluster, tenant.environment)
     north.sign_in(desktop, "boss", "operator")
-    desktop.get_by_role("listitem").filter(has_text="rep-1").get_by_role("button", name="Revoke").click()
+    desktop.get_by_role("listitem").filter(has_text="rep-1").get_by_role("button", name="Change").click()
+    desktop.get_by_role("button", name="Revoke").click()
     secret = link(south.cluster, south.environment, name="boss", role="operator").split("#")[1]
     assert desktop.request.post(f"{south.url}/v1/session", data={"secret": secret}).ok
     with desktop.expect_response(lambda response: response.request.method == "DELETE") as revoked:

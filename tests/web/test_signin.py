@@ -306,15 +306,16 @@ def test_the_audit_log_has_links_and_neither_it_nor_a_log_a_secret(cluster: Clus
     ada = signed_in(cluster, link)
     ada.put("/v1/visits/v1", json={"store": "S1"}).raise_for_status()
     shared = made(ada.post("/v1/visits/v1/shares"))
+    handle = ada.get("/v1/session").json()["handle"]
     operator.delete("/v1/people/ada").raise_for_status()
     exported = cluster.run("audit", "export")
     records = [one for one in map(json.loads, exported.splitlines()) if one["environment"] == environment]
     assert [(one["actor"], one["action"]) for one in records] == [
         ("olga", "user.set"),
         ("olga", "link.add"),
-        ("ada", "link.redeem"),
-        ("ada", "visit.open"),
-        ("ada", "call"),
+        (handle, "link.redeem"),
+        (handle, "visit.open"),
+        (handle, "call"),
         ("olga", "user.revoke"),
     ]
     assert records[4]["what"].startswith("Access/ShareReport: visit v1")

@@ -110,20 +110,20 @@ def step(check_accessibility: Callable[[Page], None]) -> Callable[[Page, str], N
 def test_open_questions_show_everywhere_until_they_are_answered(
     team: Team, new_page: Callable[..., Page], step: Callable[[Page, str], None]
 ) -> None:
-    report, counts = team.visit("a", "102", (RIVALS, None)), "2 found, 8 open, of 10"
+    report, counts = team.visit("a", "102", (RIVALS, None)), "2 found, 8 open"
     assert (report["figures"]["availability"]["share"], len(report["questions"])) == (1, 8)
     assert team.view("availability", "availability_at_least", "store") == {"102": (2, 10)}
     for command in ["report a", "visit list", "insight availability", "insight distribution --no-compare"]:
         printed = team.run(*command.split())
-        assert counts in printed
-        assert "100" not in printed
+        assert f"{counts}, of 10" in printed
+        assert "100" not in re.sub("20–100%|at most .*", "", printed)
     office, rep = new_page(), new_page()
     # An older leader refuses this parameter.
     refusal = {"status": 400, "body": "{}", "content_type": "application/problem+json"}
     office.route(re.compile("compare=false"), lambda route: route.fulfill(**refusal))
     sign_in(office, team.cluster, team.environment)
-    expect(office.locator("[data-figure=availability]")).to_contain_text(re.compile(f"at least 20.0%.*{counts}"))
-    expect(office.locator("[data-figure=score]")).to_contain_text("0 scored, 1 open")
+    expect(office.locator("[data-figure=availability]")).to_contain_text(re.compile(f"2 found20–100%.*{counts}"))
+    expect(office.locator("[data-figure=score]")).to_contain_text("20–100%")
     step(office, "overview")
 
     words = ["web", "--user", "page-rep", "--role", "rep", "--environment", team.environment, "-o", "json"]
@@ -132,14 +132,14 @@ def test_open_questions_show_everywhere_until_they_are_answered(
     expect(rep.locator(".badge.warn")).to_have_text("8 to answer")
     step(rep, "rep-list")
     rep.locator("main li a").click()
-    expect(rep.locator(".figures")).to_have_text(f"On the shelfat least 20% {counts}")
+    expect(rep.locator(".figures")).to_have_text(f"On the shelf{counts}Perfect store20–100% Our share25% 2 of 8")
     rep.locator(".figures").scroll_into_view_if_needed()
     step(rep, "rep-report")
     with team.client("rep") as client:
         for question in report["questions"]:
             Visit(client, "a").answer(question["id"], "no")
     rep.go_back()
-    expect(rep.locator("main li")).to_contain_text("2 found, 8 missing, of 10")
+    expect(rep.locator("main li")).to_contain_text("8 missing, 2 found")
 
     # Her own store comes first, and her choice of the scene reaches the server and outlasts a reload.
     rep.get_by_role("link", name="New visit").click()

@@ -364,5 +364,6 @@ def test_a_confirmed_photo_survives_the_server_that_took_it(
     until("all servers agree", lambda: len({tuple(stored(one, "default")) for one in cluster.servers}) == 1, 60)
     assert set(copies()) == {2}
     assert [photo["id"] for photo in visit.report()["shelves"]] == ["02", "03"]
-    visit.client.delete(f"{visit.path}/photos").raise_for_status()
+    assert visit.client.delete(f"{visit.path}/photos").status_code == 403, "she has finished the visit"
+    cluster.client("operator").delete(f"{visit.path}/photos").raise_for_status()
     until("nothing is left", lambda: set(copies()) == {0})

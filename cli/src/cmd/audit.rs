@@ -1,6 +1,7 @@
 //! `rebound audit`: who changed something, from where and when, and who was refused. [`AuditCommand`] has the
 //! subcommands. `verify` recomputes the hash of each record ([`Chain`]).
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -123,8 +124,24 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<Exit, Failure> {
     let since = args
         .since
         .map_or(0, |since| now.saturating_sub(since.as_micros() as u64));
+    // Records have people's handles. The list of users has their present names.
+    let random = client
+        .holders()
+        .await?
+        .holders
+        .into_iter()
+        .filter(|holder| holder.handle.starts_with("person-"));
+    let names = BTreeMap::from_iter(random.map(|holder| (holder.handle, holder.name)));
+    let with_names = |text: &str| {
+        let words = text
+            .split(' ')
+            .map(|word| names.get(word).map_or(word, String::as_str));
+        Vec::from_iter(words).join(" ")
+    };
     let fits = |one: &AuditRecord| {
-        args.user.as_ref().is_none_or(|user| *user == one.actor)
+        args.user
+            .as_ref()
+            .is_none_or(|user| *user == one.actor || names.get(&one.actor) == Some(user))
             && args
                 .environment
                 .as_ref()
@@ -148,12 +165,12 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<Exit, Failure> {
         let mut table = Table::new(&columns.map(|name| (name, Align::Left)));
         for one in views {
             let what = match one.refused.as_str() {
-                "" => clean(&one.what),
-                why => format!("{}: refused: {}", clean(&one.what), clean(why)),
+                "" => clean(&with_names(&one.what)),
+                why => format!("{}: refused: {}", clean(&with_names(&one.what)), clean(why)),
             };
             table.row([
                 to_the_second(&one.at).as_ref(),
-                &clean(&one.actor),
+                &clean(&with_names(&one.actor)),
                 &clean(&one.environment),
                 &clean(&one.from),
                 &clean(&one.action),

@@ -352,6 +352,14 @@ fn table(answer: &Answer, rows: &[Row]) -> Table {
                 .map(|count| format!(" ({count} on the rep's word)"));
             let text = match (one.open.unwrap_or(0), one.count) {
                 _ if is_price(one) => format!("{:.2} of {of}", one.value),
+                (_, None)
+                    if let Some(most) = row
+                        .figures
+                        .get("score_at_most")
+                        .filter(|most| most.value > one.value) =>
+                {
+                    format!("{value} to {} of {of}", percent(most))
+                }
                 (0, _) => format!("{value} of {of}"),
                 (open, Some(count)) if name.ends_with("_at_most") => format!(
                     "≤ {value}: {} missing, {open} open, of {of}",

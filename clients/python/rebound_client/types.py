@@ -6,6 +6,17 @@ from __future__ import annotations
 from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
 
 
+class AccessChange(TypedDict):
+    """
+    What new settings do to a person.
+    """
+
+    certain: bool
+    name: str
+    new_role: NotRequired[str | None]
+    role: str
+
+
 class Answered(TypedDict):
     """
     What became of an answer.
@@ -50,6 +61,10 @@ class CatalogueRevision(TypedDict):
     revision: int
     stores: int
     targets: int
+
+
+class ChangedStores(TypedDict):
+    revision: int
 
 
 class ChosenRecogniser(TypedDict):
@@ -264,6 +279,10 @@ class JobPage(TypedDict):
 
     jobs: list[Job]
     next: NotRequired[str | None]
+
+
+class Joining(TypedDict):
+    account: str
 
 
 class LearntPicture(TypedDict):
@@ -627,11 +646,6 @@ class NewAnswer(TypedDict):
     verdict: str
 
 
-class NewAttempt(TypedDict):
-    connect: NotRequired[bool]
-    fresh: NotRequired[bool]
-
-
 class NewBan(TypedDict):
     pool: str
     seconds: int
@@ -796,6 +810,8 @@ class ProductPicture(TypedDict):
 
 
 class Provider(TypedDict):
+    audiences: NotRequired[list[str]]
+    authority: NotRequired[str]
     check_seconds: NotRequired[int]
     client_id: str
     client_secret: NotRequired[str]
@@ -804,7 +820,9 @@ class Provider(TypedDict):
     grace_seconds: NotRequired[int]
     issuer: str
     name_claim: NotRequired[str]
+    role_claim: NotRequired[str]
     roles: NotRequired[dict[str, str]]
+    scopes: NotRequired[list[str]]
 
 
 class ProviderAnswer(TypedDict):
@@ -829,6 +847,13 @@ class RecogniserChoices(TypedDict):
     choices: list[str]
     offered: list[str]
     recogniser: str
+
+
+class RefusedSignIn(TypedDict):
+    at: str
+    groups: list[str]
+    name: NotRequired[str | None]
+    why: str
 
 
 class Store(TypedDict):
@@ -1077,6 +1102,20 @@ class SignInAttempt(TypedDict):
     url: str
 
 
+class SignInTest(TypedDict):
+    """
+    What a test of a provider's settings has found.
+    """
+
+    claims: dict[str, Any]
+    doubt: NotRequired[str | None]
+    groups: list[str]
+    name: str
+    notices_leavers: str
+    refusal: NotRequired[str | None]
+    role: NotRequired[str | None]
+
+
 class SkippedLine(TypedDict):
     line: int
     why: str
@@ -1095,6 +1134,21 @@ class Store1(TypedDict):
     region: str
     rep: str
     store: str
+
+
+class StoreChange(TypedDict):
+    """
+    A field that is left out stays as it is. An empty one means "not known".
+    """
+
+    address: NotRequired[str | None]
+    chain: NotRequired[str | None]
+    channel: NotRequired[str | None]
+    city: NotRequired[str | None]
+    name: NotRequired[str | None]
+    region: NotRequired[str | None]
+    rep: NotRequired[str | None]
+    stores: list[str]
 
 
 class StorePage(TypedDict):
@@ -1204,6 +1258,7 @@ class VisitFindings(TypedDict):
     open: int
     part_of_shelf: bool
     score_at_least: NotRequired[float | None]
+    score_at_most: NotRequired[float | None]
     unanswered: int
     undone: int
 
@@ -1328,8 +1383,11 @@ class Column(TypedDict):
 
 
 class CompanySignIn(TypedDict):
+    changes: list[AccessChange]
     error: NotRequired[str | None]
+    previous: NotRequired[Provider | None]
     provider: NotRequired[Provider | None]
+    refusals: list[RefusedSignIn]
     url: str
 
 
@@ -1482,6 +1540,13 @@ class MapStory(TypedDict):
     links: list[MapLink]
     sentences: list[str]
     title: str
+
+
+class NewAttempt(TypedDict):
+    connect: NotRequired[bool]
+    fresh: NotRequired[bool]
+    listed_scopes_only: NotRequired[bool]
+    test: NotRequired[Provider | None]
 
 
 class NewCorrection(TypedDict):
@@ -1800,6 +1865,7 @@ class ReportGapTask(TypedDict):
 
     answer: NotRequired[ReportAnswer]
     box: ReportBox
+    competitor: NotRequired[bool]
     id: str
     photo: ReportPhoto
     proposals: list[ReportGapProposal]
@@ -2113,6 +2179,7 @@ class Figures(TypedDict):
     out_of_stock: ReportRatioOrNull
     perfect_store: float | None
     perfect_store_at_least: NotRequired[float | None]
+    perfect_store_at_most: NotRequired[float | None]
     perfect_store_on_photos: NotRequired[float | None]
     planogram_compliance: ReportRatioOrNull
     price_compliance: ReportRatioOrNull
@@ -2202,6 +2269,7 @@ class Report(TypedDict):
     complete: bool
     day: str
     displays: NotRequired[list[ReportDisplayCheck]]
+    earlier_answers: NotRequired[list[ReportAnswer]]
     figures: Figures
     format: Literal[1]
     gaps: NotRequired[list[ReportGapTask]]

@@ -3,6 +3,8 @@
 //! The crate `openidconnect` does the protocol and checks the tokens. This one adds what real providers need: patience with
 //! clocks, new keys without a restart, and their dialects.
 
+mod claims;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -18,13 +20,14 @@ use openidconnect::{
     AsyncHttpClient, AuthType, AuthorizationCode, ClaimsVerificationError, ClientId, ClientSecret, CsrfToken,
     EmptyExtraTokenFields, EndpointMaybeSet, EndpointNotSet, EndpointSet, IdTokenFields, IssuerUrl, Nonce,
     OAuth2TokenResponse, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, RefreshToken, RequestTokenError,
-    Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse, UserInfoClaims,
+    Scope, StandardErrorResponse, StandardTokenResponse, SubjectIdentifier, TokenResponse, UserInfoClaims,
 };
 pub use openidconnect::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+
+pub use claims::Claims;
 
 /// How far the provider's clock may be from ours.
 const SKEW: Duration = Duration::from_secs(300);
@@ -36,6 +39,8 @@ const REFETCH_EVERY: Duration = Duration::from_secs(10);
 /// The one issuer of all of Google's accounts.
 pub const GOOGLE: &str = "https://accounts.google.com";
 const ENTRA: &str = "https://login.microsoftonline.";
+/// The scope for a refresh token that outlasts her login. Without it, some providers only repeat what they said then.
+const OFFLINE: &str = "offline_access";
 
 /// Why the provider has not confirmed somebody.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -53,17 +58,21 @@ pub enum Error {
 /// Sends requests to providers. It must follow no redirects.
 #[async_trait]
 pub trait Transport: Send + Sync {
-    async fn send(&self, request: HttpRequest) -> std::io::Result<HttpResponse>;
+    /// `authority` has the certificates that are trusted in the place of the system's, in PEM. It may be empty.
+    async fn send(&self, request: HttpRequest, authority: &str) -> std::io::Result<HttpResponse>;
 }
 
-struct Http(Arc<dyn Transport>);
+struct Http {
+    transport: Arc<dyn Transport>,
+    authority: String,
+}
 
 impl<'c> AsyncHttpClient<'c> for Http {
     type Error = std::io::Error;
     type Future = Pin<Box<dyn Future<Output = std::io::Result<HttpResponse>> + Send + 'c>>;
 
     fn call(&'c self, request: HttpRequest) -> Self::Future {
-        self.0.send(request)
+        self.transport.send(request, &self.authority)
     }
 }
 
@@ -73,6 +82,27 @@ pub struct Registration {
     pub issuer: String,
     pub client_id: String,
     pub client_secret: String,
+    /// The scopes to ask for beside `openid`. Empty: the usual ones.
+    #[serde(default)]
+    pub scopes: Vec<String>,
+    /// Audiences that an ID token may have beside our client.
+    #[serde(default)]
+    pub audiences: Vec<String>,
+    /// The certificates of a private authority, in PEM.
+    #[serde(default)]
+    pub authority: String,
+    /// The claim with a person's groups. Empty: `roles` and `groups`.
+    #[serde(default)]
+    pub role_claim: String,
+}
+
+/// What a sign-in asks of the provider.
+#[derive(Clone, Copy)]
+pub struct Terms {
+    /// The provider must not use a session of its own.
+    pub is_fresh: bool,
+    /// The provider has refused a scope. So ask only for those that it lists.
+    pub listed_scopes_only: bool,
 }
 
 /// The secrets of one sign-in that is under way.
@@ -83,59 +113,18 @@ pub struct Attempt {
     verifier: String,
     redirect_url: String,
     is_fresh: bool,
+    #[serde(default)]
+    asks_offline: bool,
     pub begun: SystemTime,
-}
-
-/// What the provider says about a person.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Claims(pub Map<String, Value>);
-
-impl openidconnect::AdditionalClaims for Claims {}
-
-impl Claims {
-    /// A claim that is a text, unless it is empty.
-    pub fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name)?.as_str().filter(|text| !text.trim().is_empty())
-    }
-
-    /// The values of the claims `roles` and `groups`.
-    pub fn groups(&self) -> impl Iterator<Item = &str> {
-        let claims = ["roles", "groups"]
-            .into_iter()
-            .filter_map(|name| self.0.get(name));
-        claims
-            .flat_map(|claim| {
-                claim
-                    .as_array()
-                    .map_or(std::slice::from_ref(claim), Vec::as_slice)
-            })
-            .filter_map(Value::as_str)
-    }
-
-    /// True if the provider has left her groups out, because she has too many.
-    pub fn has_overage(&self) -> bool {
-        self.0.contains_key("hasgroups")
-            || self
-                .0
-                .get("_claim_names")
-                .is_some_and(|names| names.get("groups").is_some())
-    }
-
-    /// Adds the claims that it lacks.
-    fn complete(&mut self, more: &impl Serialize) {
-        if let Ok(Value::Object(more)) = serde_json::to_value(more) {
-            for (name, value) in more {
-                self.0.entry(name).or_insert(value);
-            }
-        }
-    }
 }
 
 /// A provider's answer to a code or a refresh token.
 pub struct Grant {
     /// Keep it whatever the claims are: the one before may be used up.
     pub refresh_token: Option<String>,
-    /// `None`: the answer had no ID token, which a refresh may lack.
+    /// After a sign-in: true if that token is not tied to her login.
+    pub is_offline: bool,
+    /// `None`: there was neither an ID token nor user info. A refresh may lack both.
     pub claims: Result<Option<Claims>, Error>,
 }
 
@@ -173,7 +162,8 @@ type Client = openidconnect::Client<
 /// What a provider has said about itself.
 struct Discovered {
     client: Client,
-    scopes: Vec<Scope>,
+    /// The usual scopes that it lists.
+    listed: Vec<Scope>,
     at: Instant,
     /// True if an unknown key was the reason to ask.
     for_key: bool,
@@ -189,8 +179,11 @@ pub struct Provider {
 impl Provider {
     pub fn new(registration: Registration, transport: Arc<dyn Transport>) -> Provider {
         Provider {
+            http: Http {
+                transport,
+                authority: registration.authority.clone(),
+            },
             registration,
-            http: Http(transport),
             discovered: Mutex::default(),
         }
     }
@@ -216,14 +209,13 @@ impl Provider {
             issuer,
             client_id,
             client_secret,
+            ..
         } = self.registration.clone();
         let about = CoreProviderMetadata::discover_async(IssuerUrl::new(issuer).map_err(failed)?, &self.http)
             .await
             .map_err(failed)?;
-        let mut scopes = about.scopes_supported().cloned().unwrap_or_default();
-        scopes.retain(|scope| {
-            ["profile", "email", "offline_access", "groups", "roles"].contains(&scope.as_str())
-        });
+        let mut listed = about.scopes_supported().cloned().unwrap_or_default();
+        listed.retain(|scope| ["profile", "email", OFFLINE, "groups", "roles"].contains(&scope.as_str()));
         let takes_basic = about
             .token_endpoint_auth_methods_supported()
             .is_none_or(|methods| methods.contains(&CoreClientAuthMethod::ClientSecretBasic));
@@ -240,19 +232,39 @@ impl Provider {
         Ok(known
             .insert(Arc::new(Discovered {
                 client,
-                scopes,
+                listed,
                 at: Instant::now(),
                 for_key,
             }))
             .clone())
     }
 
-    /// Returns where the browser must go. With `is_fresh`, the provider must not use a session of its own.
-    pub async fn begin(&self, redirect_url: &str, is_fresh: bool) -> Result<(String, Attempt), Error> {
+    /// The scopes beside `openid`. Some providers know [`OFFLINE`] without listing it.
+    fn scopes(&self, found: &Discovered, listed_only: bool) -> Vec<Scope> {
+        let Registration { issuer, scopes, .. } = &self.registration;
+        if !scopes.is_empty() {
+            return scopes
+                .iter()
+                .filter(|scope| *scope != "openid")
+                .cloned()
+                .map(Scope::new)
+                .collect();
+        }
+        let mut scopes = found.listed.clone();
+        if !listed_only && issuer != GOOGLE && !has_offline(&scopes) {
+            scopes.push(Scope::new(OFFLINE.to_owned()));
+        }
+        scopes
+    }
+
+    /// Returns where the browser must go.
+    pub async fn begin(&self, redirect_url: &str, terms: Terms) -> Result<(String, Attempt), Error> {
         let (found, (challenge, verifier)) = (
             self.discover(false).await?,
             PkceCodeChallenge::new_random_sha256(),
         );
+        let (scopes, is_fresh) = (self.scopes(&found, terms.listed_scopes_only), terms.is_fresh);
+        let asks_offline = has_offline(&scopes);
         let mut request = found
             .client
             .authorize_url(
@@ -262,7 +274,7 @@ impl Provider {
             )
             .set_redirect_uri(redirect(redirect_url)?)
             .set_pkce_challenge(challenge)
-            .add_scopes(found.scopes.clone());
+            .add_scopes(scopes);
         for (name, value) in dialect(&self.registration.issuer, is_fresh) {
             request = request.add_extra_param(*name, *value);
         }
@@ -279,6 +291,7 @@ impl Provider {
             verifier: verifier.into_secret(),
             redirect_url: redirect_url.to_owned(),
             is_fresh: is_fresh && self.registration.issuer != GOOGLE,
+            asks_offline,
             begun: SystemTime::now(),
         };
         Ok((url.into(), attempt))
@@ -303,8 +316,24 @@ impl Provider {
     /// Asks whether the holder of a refresh token still has access.
     pub async fn refresh(&self, token: String) -> Result<Grant, Error> {
         let (found, token) = (self.discover(false).await?, RefreshToken::new(token));
-        let request = found.client.exchange_refresh_token(&token).map_err(failed)?;
-        self.grant(request.request_async(&self.http).await, None).await
+        let request = || found.client.exchange_refresh_token(&token).map_err(failed);
+        // Okta and Entra ID may send an ID token only if a refresh names the scopes.
+        let named = request()?
+            .add_scope(Scope::new("openid".to_owned()))
+            .add_scopes(self.scopes(&found, true));
+        let answer = match named.request_async(&self.http).await {
+            // Her token may have been granted with fewer scopes.
+            Err(RequestTokenError::ServerResponse(first)) => match request()?.request_async(&self.http).await
+            {
+                // LemonLDAP::NG refuses a leaver once, and then calls her token a bad request.
+                Err(RequestTokenError::ServerResponse(_)) if is_refusal(&first) => {
+                    return Err(Error::Refused);
+                }
+                second => second,
+            },
+            answer => answer,
+        };
+        self.grant(answer, None).await
     }
 
     async fn grant(
@@ -315,27 +344,40 @@ impl Provider {
         match answer {
             Ok(tokens) => Ok(Grant {
                 refresh_token: tokens.refresh_token().map(|token| token.secret().clone()),
+                // An answer names its scopes only if they differ from those that were asked for.
+                is_offline: self.registration.issuer == GOOGLE
+                    || tokens
+                        .scopes()
+                        .map_or(attempt.is_some_and(|attempt| attempt.asks_offline), |granted| {
+                            has_offline(granted)
+                        }),
                 claims: self.claims(&tokens, attempt).await,
             }),
-            Err(RequestTokenError::ServerResponse(refusal))
-                if ["invalid_grant", "access_denied", "interaction_required"]
-                    .contains(&refusal.error().as_ref()) =>
-            {
-                Err(Error::Refused)
-            }
+            Err(RequestTokenError::ServerResponse(answer)) if is_refusal(&answer) => Err(Error::Refused),
             Err(other) => Err(failed(other)),
         }
     }
 
     async fn claims(&self, tokens: &Tokens, attempt: Option<&Attempt>) -> Result<Option<Claims>, Error> {
         use CoreJwsSigningAlgorithm::{EcdsaP256Sha256, RsaSsaPkcs1V15Sha256, RsaSsaPssSha256};
+        let found = self.discover(false).await?;
         let Some(token) = tokens.id_token() else {
-            return Ok(None);
+            if attempt.is_some() {
+                return Ok(None);
+            }
+            let Ok(Some(info)) = self.user_info(&found, tokens, None).await else {
+                return Ok(None);
+            };
+            let mut claims = Claims::default();
+            claims.complete(&info);
+            claims.is_partial = claims.groups(&self.registration.role_claim).is_empty();
+            return Ok(Some(claims));
         };
         let verify = |client: &Client| {
             let verifier = client
                 .id_token_verifier()
                 .set_allowed_algs([RsaSsaPkcs1V15Sha256, RsaSsaPssSha256, EcdsaP256Sha256])
+                .set_other_audience_verifier_fn(|audience| self.registration.audiences.contains(audience))
                 .set_time_fn(|| (SystemTime::now() - SKEW).into());
             token.claims(&verifier, |nonce: Option<&Nonce>| match attempt {
                 Some(attempt) if nonce.map(Nonce::secret) != Some(&attempt.nonce) => {
@@ -344,7 +386,6 @@ impl Provider {
                 _ => Ok(()),
             })
         };
-        let found = self.discover(false).await?;
         let verified = match verify(&found.client) {
             Err(ClaimsVerificationError::SignatureVerification(_)) => {
                 verify(&self.discover(true).await?.client)
@@ -361,18 +402,44 @@ impl Provider {
         }
         let mut claims = Claims::default();
         claims.complete(verified);
-        // Some providers keep their ID tokens small.
-        if (claims.groups().next().is_none() || claims.text("email").is_none())
-            && let Ok(request) = found
-                .client
-                .user_info(tokens.access_token().clone(), Some(verified.subject().clone()))
+        // Some providers keep their ID tokens small, or have only a part of the groups there.
+        match self
+            .user_info(&found, tokens, Some(verified.subject().clone()))
+            .await
         {
-            let more: UserInfoClaims<Claims, CoreGenderClaim> =
-                request.request_async(&self.http).await.map_err(failed)?;
-            claims.complete(&more);
+            Ok(info) => claims.complete(&info),
+            Err(why)
+                if claims.groups(&self.registration.role_claim).is_empty()
+                    || claims.text("email").is_none() =>
+            {
+                return Err(why);
+            }
+            Err(_) => claims.is_partial = true,
         }
         Ok(Some(claims))
     }
+
+    /// `None`: the provider offers none.
+    async fn user_info(
+        &self,
+        found: &Discovered,
+        tokens: &Tokens,
+        subject: Option<SubjectIdentifier>,
+    ) -> Result<Option<UserInfoClaims<Claims, CoreGenderClaim>>, Error> {
+        match found.client.user_info(tokens.access_token().clone(), subject) {
+            Ok(request) => request.request_async(&self.http).await.map(Some).map_err(failed),
+            Err(_) => Ok(None),
+        }
+    }
+}
+
+/// True if an error is about the person, and not about our request.
+fn is_refusal(answer: &Refusal) -> bool {
+    ["invalid_grant", "access_denied", "interaction_required"].contains(&answer.error().as_ref())
+}
+
+fn has_offline(scopes: &[Scope]) -> bool {
+    scopes.iter().any(|scope| scope.as_str() == OFFLINE)
 }
 
 /// The parameters that bring a refresh token, and a fresh login if one is wanted.

@@ -20,7 +20,7 @@ mod table;
 mod uri;
 
 pub use decode::{Undecodable, decode, text};
-pub use name::{folded, loose_name, plain_name};
+pub use name::{folded, loose_name, plain_name, visible_name};
 pub use no_photo::NoPhoto;
 pub use number::narrow;
 pub use retry_after::retry_after;

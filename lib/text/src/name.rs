@@ -11,6 +11,21 @@ pub fn plain_name(name: &str) -> String {
         .into_owned()
 }
 
+/// Like [`plain_name`], and without the characters that show nothing. With those, a name could pass for another.
+pub fn visible_name(name: &str) -> String {
+    // The joiners 200C and 200D change how some scripts look, but not the Latin one.
+    let has_joiners = !name
+        .chars()
+        .all(|letter| letter < '\u{250}' || !letter.is_alphabetic());
+    let is_invisible = |letter: char| match letter {
+        '\u{200c}' | '\u{200d}' => !has_joiners,
+        '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{180e}' | '\u{3164}' | '\u{feff}' => true,
+        '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' => true,
+        _ => matches!(letter, '\u{fe00}'..='\u{fe0f}' | '\u{e0000}'..='\u{e01ef}'),
+    };
+    plain_name(&name.replace(is_invisible, ""))
+}
+
 /// Only the letters and digits of a name, in lower case and without accents: `Größe (mm)` becomes `grossemm`. Compares
 /// names that people write in different ways, such as the headers of their tables.
 pub fn loose_name(name: &str) -> String {

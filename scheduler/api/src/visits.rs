@@ -99,6 +99,8 @@ pub struct VisitFindings {
     pub unanswered: u32,
     /// The perfect-store score if all that is open is bad news, 0 to 1.
     pub score_at_least: Option<f64>,
+    /// That score if it is all good news. Null for a report of an earlier version.
+    pub score_at_most: Option<f64>,
     /// How many of the found products rest only on the rep's word.
     pub on_word: u32,
     /// True if the photos show only a part of a shelf that an earlier visit saw.
@@ -116,6 +118,7 @@ impl From<v1::VisitFindings> for VisitFindings {
             of: all.of,
             unanswered: all.unanswered,
             score_at_least: all.score_at_least,
+            score_at_most: all.score_at_most,
             on_word: all.on_word,
             part_of_shelf: all.part_of_shelf,
             undone: all.undone,

@@ -223,6 +223,8 @@ pub struct Replica {
     next_persist: PersistId,
     incoming: Option<Box<State>>,
     snapshots_out: BTreeMap<ReplicaId, Sending>,
+    /// The greatest index of an [`Input::CutLog`].
+    cut_wanted: Index,
     /// For each follower and the entry after which it needs cut ones: when they were first sent, and when they are
     /// sent again, by `elapsed`.
     catching_up: BTreeMap<(ReplicaId, Index), (u64, u64)>,
@@ -326,6 +328,7 @@ impl Replica {
             next_persist: PersistId(1),
             incoming: None,
             snapshots_out: BTreeMap::new(),
+            cut_wanted: 0,
             catching_up: BTreeMap::new(),
             met: BTreeMap::new(),
             refused_peers: BTreeMap::new(),
@@ -444,6 +447,7 @@ impl Replica {
             Input::CloudDone { call, outcome } => self.cloud_done(call, outcome),
             Input::MachineNotice(news) => self.on_machine_notice(news),
             Input::ListRegion(region) => self.list_anyway(region),
+            Input::CutLog(index) => self.cut_wanted = self.cut_wanted.max(index),
         }
         self.seed_election();
     }

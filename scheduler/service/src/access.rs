@@ -24,15 +24,19 @@ use crate::service::Service;
 mod certificates;
 mod company;
 mod holders;
+mod join;
 mod links;
 mod names;
 mod people;
+mod provider;
 
-use company::{begin_sign_in, finish_sign_in, get_provider, set_provider};
+use company::{begin_sign_in, finish_sign_in};
 use holders::{holders, revoke_token, revoke_worker};
+use join::join_users;
 use links::{create_link, lasts, share_report, sign_in, sign_out};
 use names::{forget_user, rename_user, unmatched};
 use people::user_set;
+use provider::{get_provider, set_provider};
 
 /// How long a login code, a joining token or an added server's invitation is valid by default, in µs.
 const SECRET_LASTS: u64 = 3_600_000_000;
@@ -55,6 +59,7 @@ calls! {
     "Access/RevokeUser", OPERATE => revoke_user(v1::RevokeUserRequest) -> v1::RevokeUserReply;
     "Access/RenameUser", OPERATE => rename_user(v1::RenameUserRequest) -> v1::Holder;
     "Access/ForgetUser", OPERATE => forget_user(v1::ForgetUserRequest) -> v1::Holder;
+    "Access/JoinUsers", OPERATE => join_users(v1::JoinUsersRequest) -> v1::Holder;
     "Access/Unmatched", OPERATE => unmatched(v1::Names) -> v1::Names;
     "Access/GetProvider", READ_VISIT => get_provider(v1::GetProviderRequest) -> v1::ProviderReply;
     "Access/SetProvider", OPERATE => set_provider(v1::SetProviderRequest) -> v1::ProviderReply;
@@ -151,7 +156,9 @@ async fn set_user(
     let people = service
         .current_people(call, request.timeout_us, &request.environment)
         .await?;
-    let handle = service.handle_to_set(&people, &request.name, role, false)?;
+    let handle = service
+        .handle_to_set(&request.environment, &people, &request.name, role, false)
+        .await?;
     people::check_new_secret(call, &request, &handle, role)
         .inspect_err(|error| service.audit(call, "Access/SetUser", &error.message))?;
     let v1::SetUserRequest {
@@ -176,7 +183,7 @@ async fn set_user(
         .check_manages(call, "Access/SetUser", timeout_us, &user, Some(role))
         .await?;
     let before = service.managed(call, timeout_us).await?.holders;
-    let reply = holders::effects_of_setting(&before, &environment, &handle, role);
+    let reply = holders::effects_of_setting(&before, &environment, (&handle, &name), role);
     service
         .set_role(call, timeout_us, &environment, &handle, &name, role)
         .await?;

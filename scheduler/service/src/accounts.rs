@@ -11,9 +11,9 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesUnordered};
 use rebound_core::command::Command;
 use rebound_core::state::access::{Account, PersonChange, Role, SigningKey, Subject};
-use rebound_core::types::Time;
+use rebound_core::types::{Time, micros};
 use rebound_core::write::Delegated;
-use rebound_oidc::{Error, Provider};
+use rebound_oidc::{Claims, Error, Provider};
 use ring::{aead, hmac};
 use tokio::time::{Instant, sleep};
 
@@ -28,6 +28,12 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// A failed check is repeated after this time, unless checks are more frequent anyway.
 const RETRY_AFTER: Duration = Duration::from_secs(300);
 
+/// Somebody who is in none of the groups is checked for so long. Until then, mending the settings brings her back.
+const NO_GROUP_LASTS: Duration = Duration::from_secs(7 * 86_400);
+/// An alarm comes if at least so many people, and this percentage of all, have lost access within [`LOST_WITHIN`].
+const LOST_MANY: (usize, usize) = (3, 20);
+const LOST_WITHIN: Duration = Duration::from_secs(86_400);
+
 pub(crate) struct Accounts {
     pub providers: Providers,
     pub node: Arc<dyn Node>,
@@ -41,6 +47,8 @@ enum Undecided {
     Provider(#[from] Error),
     #[error(transparent)]
     Role(NoRole),
+    #[error("the provider's answer to a check lacks her groups")]
+    NoGroups,
     #[error(transparent)]
     Cluster(#[from] NodeError),
 }
@@ -98,10 +106,11 @@ impl Accounts {
                 continue;
             };
             match &found {
-                Some((settings, _)) if settings.registration.issuer == account.issuer => {
-                    if !account.sealed.is_empty()
-                        && account.confirmed.0 + u64::from(settings.check_seconds) * 1_000_000 <= wall_us()
-                    {
+                Some((saved, _)) if saved.settings.registration.issuer == account.issuer => {
+                    let is_old = account.confirmed.0 + u64::from(saved.settings.check_seconds) * 1_000_000
+                        <= wall_us();
+                    let is_outdated = account.confirmed < saved.at && saved.at.0 <= wall_us();
+                    if !account.sealed.is_empty() && (is_old || is_outdated) {
                         due.insert(handle.clone(), (role, account.clone()));
                     }
                 }
@@ -132,13 +141,23 @@ impl Accounts {
                 .get(handle)
                 .is_none_or(|(retry, _)| *retry <= Instant::now())
         });
-        let Some(((settings, provider), key)) = found.as_ref().zip(self.users.signing_key()) else {
+        let Some(((saved, provider), key)) = found.as_ref().zip(self.users.signing_key()) else {
             return Ok(());
         };
-        let origin = &origin;
+        let (origin, settings) = (&origin, &saved.settings);
         let checks = stream::iter(due).map(|(handle, (role, mut account))| async move {
             let before = account.clone();
-            let answer = ask(settings, provider, key, role, &mut account).await;
+            let answer = match ask(provider, key, &mut account).await {
+                Ok(said) => {
+                    if let Said::Claims(claims) = &said {
+                        self.providers.heard(environment, |heard| {
+                            heard.claims.insert(handle.clone(), claims.clone())
+                        });
+                    }
+                    judge(settings, said, role, &mut account)
+                }
+                Err(why) => Err(why.into()),
+            };
             if account != before {
                 let stored = self
                     .store(
@@ -177,7 +196,26 @@ impl Accounts {
                 people.name(handle)
             )
         });
-        self.providers.set_error(environment, first.unwrap_or_default());
+        let people = self.users.people(environment);
+        let lock_out = lock_out(&people, Time(wall_us()));
+        // Each alarm is remembered for longer than this.
+        if let Some(words) = lock_out
+            .as_ref()
+            .filter(|_| incidents::last(Failure::LockOut).is_none_or(|at| at.elapsed() > RETRY_AFTER))
+        {
+            incidents::failed(Failure::LockOut);
+            incidents::quote(Failure::LockOut, &format!("environment {environment}: {words}"));
+            tracing::warn!(environment, "{words}");
+        }
+        self.providers.heard(environment, |heard| {
+            heard.error = lock_out.or(first).unwrap_or_default();
+            heard.claims.retain(|handle, _| {
+                people
+                    .holders()
+                    .get(handle)
+                    .is_some_and(|holder| !holder.has_left())
+            });
+        });
         Ok(())
     }
 
@@ -251,49 +289,106 @@ impl Accounts {
     }
 }
 
-/// Puts what the provider says now into the account, and returns her role.
-async fn ask(
-    settings: &Settings,
-    provider: &Provider,
-    key: SigningKey,
-    role: Role,
-    account: &mut Account,
-) -> Result<Role, Undecided> {
+/// What a provider says about a person at a check.
+enum Said {
+    /// It cannot be asked: the cluster has another key. That has ended her sessions too.
+    Nothing,
+    Refused,
+    /// Her token works, but brings no claims.
+    Known,
+    Claims(Claims),
+}
+
+/// Redeems her refresh token, and puts the next one into the account.
+async fn ask(provider: &Provider, key: SigningKey, account: &mut Account) -> Result<Said, Error> {
     let Some(token) =
         unseal(key, &purpose(account), &account.sealed).and_then(|token| String::from_utf8(token).ok())
     else {
-        // The cluster has another key. That has ended her sessions too.
-        account.sealed.clear();
-        return Ok(role);
+        return Ok(Said::Nothing);
     };
-    let given = match provider.refresh(token).await {
-        Err(Error::Refused) => Err(NoRole::Outside),
-        grant => {
-            let grant = grant?;
-            Accounts::keep_token(account, key, grant.refresh_token);
-            match grant.claims? {
-                None if settings.roles.is_empty() => Ok(role),
-                None => {
-                    return Err(
-                        Error::Token("a refresh brings none, so her groups are unknown".to_owned()).into(),
-                    );
-                }
-                Some(claims) if claims.text("sub") != Some(&account.subject) => {
-                    return Err(Error::Token("it is of another person".to_owned()).into());
-                }
-                Some(claims) => {
-                    account.name = settings.name(&claims);
-                    settings.role(&claims, Some(role))
-                }
-            }
+    let grant = match provider.refresh(token).await {
+        Err(Error::Refused) => return Ok(Said::Refused),
+        grant => grant?,
+    };
+    Accounts::keep_token(account, key, grant.refresh_token);
+    match grant.claims? {
+        None => Ok(Said::Known),
+        Some(claims) if claims.text("sub") == Some(&account.subject) => Ok(Said::Claims(claims)),
+        Some(_) => Err(Error::Token("it is of another person".to_owned())),
+    }
+}
+
+/// Puts what follows from a check into the account, and returns her role.
+fn judge(settings: &Settings, said: Said, role: Role, account: &mut Account) -> Result<Role, Undecided> {
+    let given = match said {
+        Said::Nothing => {
+            account.sealed.clear();
+            return Ok(role);
         }
+        Said::Refused => {
+            (account.until, account.sealed) = Default::default();
+            return Ok(role);
+        }
+        Said::Known if settings.roles.is_empty() => Ok(role),
+        Said::Known => return Err(Undecided::NoGroups),
+        Said::Claims(claims) => match settings.role(&claims, Some(role)) {
+            // A group may only seem to be missing.
+            Ok(given) if claims.is_partial && given != role => return Err(Undecided::NoGroups),
+            Err(_) if claims.is_partial => return Err(Undecided::NoGroups),
+            given => {
+                if !claims.is_partial {
+                    account.name = settings.name(&claims);
+                }
+                given
+            }
+        },
     };
     match given {
         Ok(_) => Accounts::confirm(account, settings),
-        Err(NoRole::Outside) => (account.until, account.sealed) = Default::default(),
+        // The settings may be wrong, so her token stays.
+        Err(NoRole::Outside) => {
+            let now = Time(wall_us());
+            let since = account
+                .until
+                .filter(|_| account.lacks_group())
+                .unwrap_or(Time(now.0 - 1));
+            (account.confirmed, account.until) = (now, Some(since));
+            if since.0 + micros(NO_GROUP_LASTS) < now.0 {
+                (account.until, account.sealed) = Default::default();
+            }
+        }
         Err(NoRole::Overage) => return Err(Undecided::Role(NoRole::Overage)),
     }
     Ok(given.unwrap_or(role))
+}
+
+/// Says so if many people have lost access of late. That is more likely a mistake than a wave of leavers.
+fn lock_out(people: &People, now: Time) -> Option<String> {
+    let is_recent = |at: Time| at.0 + micros(LOST_WITHIN) > now.0;
+    let (mut kept, mut without_group, mut refused) = (0, 0, 0);
+    for holder in people.holders().values().filter(|holder| !holder.revoked) {
+        match holder
+            .person
+            .account
+            .as_deref()
+            .map(|account| (account, account.until))
+        {
+            Some((account, Some(until))) if account.lacks_group() => {
+                without_group += usize::from(is_recent(until))
+            }
+            Some((account, None)) => refused += usize::from(is_recent(account.confirmed)),
+            Some(_) => kept += 1,
+            None => {}
+        }
+    }
+    let (lost, all) = (without_group + refused, without_group + refused + kept);
+    let is_many = lost >= LOST_MANY.0 && lost * 100 >= all * LOST_MANY.1;
+    (is_many || (lost > 1 && kept == 0)).then(|| {
+        format!(
+            "{lost} of {all} people have lost access within a day: {without_group} are in none of the groups, and the \
+             provider has refused {refused}. If that is a mistake, mend the groups under Settings"
+        )
+    })
 }
 
 fn purpose(account: &Account) -> String {

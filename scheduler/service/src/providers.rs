@@ -1,204 +1,61 @@
-//! Each environment's provider of OpenID Connect: its settings, and the roles that it gives. Start with [`Providers::get`].
+//! Each environment's provider of OpenID Connect, and what the leader has heard from it. Start with [`Providers::get`].
 
-use std::collections::BTreeMap;
+mod settings;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rebound_core::state::access::{Role, with_ending};
-use rebound_oidc::{Claims, GOOGLE, Provider, Registration, Transport};
+use rebound_core::types::Time;
+use rebound_oidc::{Claims, Provider, Transport};
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
+pub(crate) use settings::{NoRole, Settings};
 
-use crate::backend::{NodeError, role_of};
+use crate::backend::NodeError;
 use crate::documents::DocumentStore;
-use crate::error::ApiError;
 
-/// The document with the [`Settings`], or else `null`.
+/// The document with the [`Saved`] settings, or else `null`.
 pub(crate) const DOCUMENT: &str = "provider";
-/// The roles that a provider can give. Of several, a person gets the first.
-const ROLES: [Role; 4] = [Role::Operator, Role::Submitter, Role::Rep, Role::Reader];
-const GROUPS_MAX: usize = 100;
-const TEXT_BYTES_MAX: usize = 1_024;
-const DAY_SECONDS: u32 = 86_400;
+/// How many refused sign-ins an environment's operators can look at.
+const REFUSALS_MAX: usize = 10;
 
+/// The settings as they are stored.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Settings {
-    pub registration: Registration,
-    pub roles: BTreeMap<String, Role>,
-    default_role: Option<Role>,
-    domain: String,
-    name_claim: String,
-    pub check_seconds: u32,
-    pub grace_seconds: u32,
+pub(crate) struct Saved {
+    #[serde(flatten)]
+    pub settings: Settings,
+    /// When they were saved, by the wall clock. Whoever was checked before is checked again.
+    #[serde(default)]
+    pub at: Time,
+    /// Those before them, without the secret, if they had the same client.
+    #[serde(default)]
+    pub previous: Option<Settings>,
 }
 
-/// Why somebody gets no role.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NoRole {
-    #[error(
-        "this account is in none of the groups that may use Rebound; ask your IT, or an operator for a link"
-    )]
-    Outside,
-    /// She may well be in one of the groups.
-    #[error(
-        "this account has so many groups that the provider has sent none (group overage); ask your IT to assign an app role"
-    )]
-    Overage,
+/// What the leader has heard from an environment's provider. It is in memory only, because it has personal data.
+#[derive(Default)]
+pub(crate) struct Heard {
+    /// What is wrong with the checks of its people; empty: nothing.
+    pub error: String,
+    /// The last claims of each person, by her handle.
+    pub claims: BTreeMap<String, Claims>,
+    /// The newest first.
+    pub refusals: VecDeque<v1::RefusedSignIn>,
 }
 
-impl Settings {
-    /// Checks a request, and fills in the defaults.
-    pub fn new(asked: v1::Provider, before: Option<Settings>) -> Result<Settings, ApiError> {
-        let text = |field, text: &str, is_needed: bool| match text.trim() {
-            "" if is_needed => Err(ApiError::invalid(field, "must not be empty")),
-            text if text.len() > TEXT_BYTES_MAX => Err(ApiError::invalid(
-                field,
-                format!("must have at most {TEXT_BYTES_MAX} bytes"),
-            )),
-            text => Ok(text.to_owned()),
-        };
-        let role = |field, name: &str| {
-            let role = ROLES.into_iter().find(|role| role_of(*role).name() == name);
-            role.ok_or_else(|| {
-                ApiError::invalid(field, "a provider can give rep, reader, submitter or operator")
-            })
-        };
-        let (issuer, client_id) = (
-            text("issuer", &asked.issuer, true)?,
-            text("client_id", &asked.client_id, true)?,
-        );
-        let client_secret = match before.map(|before| before.registration) {
-            // Another issuer must not get the secret that somebody else has entered.
-            Some(old)
-                if asked.client_secret.is_empty()
-                    && (&old.issuer, &old.client_id) == (&issuer, &client_id) =>
-            {
-                old.client_secret
-            }
-            _ => text("client_secret", &asked.client_secret, true)?,
-        };
-        let roles = asked
-            .roles
-            .iter()
-            .map(|given| Ok((text("roles", &given.group, true)?, role("roles", &given.role)?)));
-        let settings = Settings {
-            registration: Registration {
-                issuer,
-                client_id,
-                client_secret,
-            },
-            roles: roles.collect::<Result<_, ApiError>>()?,
-            default_role: (!asked.default_role.is_empty())
-                .then(|| role("default_role", &asked.default_role))
-                .transpose()?,
-            domain: text("domain", &asked.domain, false)?,
-            name_claim: text(
-                "name_claim",
-                if asked.name_claim.is_empty() {
-                    "email"
-                } else {
-                    &asked.name_claim
-                },
-                true,
-            )?,
-            check_seconds: if asked.check_seconds == 0 {
-                3_600
-            } else {
-                asked.check_seconds
-            },
-            grace_seconds: if asked.grace_seconds == 0 {
-                DAY_SECONDS
-            } else {
-                asked.grace_seconds
-            },
-        };
-        if settings.roles.len() > GROUPS_MAX {
-            Err(ApiError::invalid(
-                "roles",
-                format!("must have at most {GROUPS_MAX} groups"),
-            ))
-        } else if settings.registration.issuer == GOOGLE && settings.domain.is_empty() {
-            Err(ApiError::invalid(
-                "domain",
-                "Google needs one, or anybody with a Google account would get in",
-            ))
-        } else if !(5..=DAY_SECONDS).contains(&settings.check_seconds) {
-            Err(ApiError::invalid("check_seconds", "must be 5 seconds to a day"))
-        } else if !(2 * settings.check_seconds..=30 * DAY_SECONDS).contains(&settings.grace_seconds) {
-            Err(ApiError::invalid(
-                "grace_seconds",
-                "must be at least twice the time between checks, and at most 30 days",
-            ))
-        } else {
-            Ok(settings)
-        }
+impl Heard {
+    pub fn refuse(&mut self, refusal: v1::RefusedSignIn) {
+        // One person's tries, or those of strangers, must not push the others out.
+        self.refusals.retain(|earlier| earlier.name != refusal.name);
+        self.refusals.push_front(refusal);
+        self.refusals.truncate(REFUSALS_MAX);
     }
-
-    /// The settings without the secret.
-    pub fn shown(self) -> v1::Provider {
-        let name = |role| role_of(role).name().to_owned();
-        v1::Provider {
-            issuer: self.registration.issuer,
-            client_id: self.registration.client_id,
-            client_secret: String::new(),
-            roles: self
-                .roles
-                .into_iter()
-                .map(|(group, role)| v1::GroupRole {
-                    group,
-                    role: name(role),
-                })
-                .collect(),
-            default_role: self.default_role.map(name).unwrap_or_default(),
-            domain: self.domain,
-            name_claim: self.name_claim,
-            check_seconds: self.check_seconds,
-            grace_seconds: self.grace_seconds,
-        }
-    }
-
-    /// The role of somebody with these claims. Without any groups in the settings, she keeps her `present` one.
-    pub fn role(&self, claims: &Claims, present: Option<Role>) -> Result<Role, NoRole> {
-        if !self.domain.is_empty()
-            && !claims
-                .text("hd")
-                .is_some_and(|domain| domain.eq_ignore_ascii_case(&self.domain))
-        {
-            return Err(NoRole::Outside);
-        }
-        let given = ROLES
-            .into_iter()
-            .find(|role| claims.groups().any(|group| self.roles.get(group) == Some(role)));
-        if given.is_none() && !self.roles.is_empty() && claims.has_overage() {
-            return Err(NoRole::Overage);
-        }
-        given
-            .or(present.filter(|_| self.roles.is_empty()))
-            .or(self.default_role)
-            .ok_or(NoRole::Outside)
-    }
-
-    /// What the provider calls her, as a valid name.
-    pub fn name(&self, claims: &Claims) -> String {
-        let name = [&self.name_claim, "preferred_username", "name", "sub"]
-            .into_iter()
-            .find_map(|claim| claims.text(claim));
-        with_ending(
-            &rebound_text::plain_name(&name.unwrap_or_default().replace(char::is_control, " ")),
-            "",
-        )
-    }
-}
-
-/// What the leader remembers of an environment's provider.
-struct Known {
-    provider: Arc<Provider>,
-    error: String,
 }
 
 pub(crate) struct Providers {
     pub transport: Arc<dyn Transport>,
     documents: DocumentStore,
-    known: Mutex<BTreeMap<String, Known>>,
+    known: Mutex<BTreeMap<String, (Arc<Provider>, Heard)>>,
 }
 
 impl Providers {
@@ -210,135 +67,40 @@ impl Providers {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<String, (Arc<Provider>, Heard)>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub async fn get(&self, environment: &str) -> Result<Option<(Settings, Arc<Provider>)>, NodeError> {
-        let (_, settings) = self
+    /// A provider with these settings, which nobody else uses.
+    pub fn unsaved(&self, settings: &Settings) -> Provider {
+        Provider::new(settings.registration.clone(), self.transport.clone())
+    }
+
+    pub async fn get(&self, environment: &str) -> Result<Option<(Saved, Arc<Provider>)>, NodeError> {
+        let (_, saved) = self
             .documents
-            .json::<Option<Settings>>(environment, DOCUMENT, 0)
+            .json::<Option<Saved>>(environment, DOCUMENT, 0)
             .await?;
         let mut all = self.known();
         let old = all.remove(environment);
-        Ok(settings.map(|settings| {
-            let known = old
-                .filter(|old| old.provider.registration == settings.registration)
-                .unwrap_or_else(|| Known {
-                    provider: Arc::new(Provider::new(
-                        settings.registration.clone(),
-                        self.transport.clone(),
-                    )),
-                    error: String::new(),
-                });
-            (
-                settings,
-                all.entry(environment.to_owned())
-                    .or_insert(known)
-                    .provider
-                    .clone(),
-            )
+        Ok(saved.map(|saved| {
+            let (provider, heard) = match old {
+                Some(old) if old.0.registration == saved.settings.registration => old,
+                old => (
+                    Arc::new(self.unsaved(&saved.settings)),
+                    old.map(|(_, heard)| heard).unwrap_or_default(),
+                ),
+            };
+            all.insert(environment.to_owned(), (provider.clone(), heard));
+            (saved, provider)
         }))
     }
 
-    /// Why the last check of the environment's people failed; empty: it did not.
-    pub fn error(&self, environment: &str) -> String {
-        self.known()
-            .get(environment)
-            .map(|known| known.error.clone())
-            .unwrap_or_default()
-    }
-
-    pub fn set_error(&self, environment: &str, error: String) {
-        if let Some(known) = self.known().get_mut(environment) {
-            known.error = error;
+    /// Reads or changes what was heard. Before [`Self::get`] has found a provider, that is nothing.
+    pub fn heard<T>(&self, environment: &str, look: impl FnOnce(&mut Heard) -> T) -> T {
+        match self.known().get_mut(environment) {
+            Some((_, heard)) => look(heard),
+            None => look(&mut Heard::default()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    fn asked(issuer: &str) -> v1::Provider {
-        v1::Provider {
-            issuer: issuer.into(),
-            client_id: "id".into(),
-            client_secret: "secret".into(),
-            ..Default::default()
-        }
-    }
-
-    fn role(asked: &v1::Provider, claims: Value, present: Option<Role>) -> Result<Role, NoRole> {
-        Settings::new(asked.clone(), None)
-            .unwrap()
-            .role(&serde_json::from_value(claims).unwrap(), present)
-    }
-
-    #[test]
-    fn groups_give_the_highest_role_and_an_overage_demotes_nobody() {
-        let roles = [("field", "rep"), ("office", "operator")].map(|(group, role)| v1::GroupRole {
-            group: group.into(),
-            role: role.into(),
-        });
-        let asked = v1::Provider {
-            roles: roles.into(),
-            default_role: "reader".into(),
-            ..asked("https://id.example.com")
-        };
-        for (claims, expected) in [
-            (
-                json!({"groups": ["field"], "roles": "office"}),
-                Ok(Role::Operator),
-            ),
-            (json!({"groups": ["other", 7]}), Ok(Role::Reader)),
-            (json!({"_claim_names": {"groups": "src1"}}), Err(NoRole::Overage)),
-            (json!({"hasgroups": true, "roles": ["field"]}), Ok(Role::Rep)),
-        ] {
-            assert_eq!(role(&asked, claims, Some(Role::Operator)), expected);
-        }
-    }
-
-    #[test]
-    fn google_admits_only_the_companys_domain() {
-        assert!(Settings::new(asked(GOOGLE), None).is_err());
-        let asked = v1::Provider {
-            domain: "example.com".into(),
-            default_role: "rep".into(),
-            ..asked(GOOGLE)
-        };
-        assert_eq!(
-            role(&asked, json!({"email": "a@example.com"}), None),
-            Err(NoRole::Outside)
-        );
-        assert_eq!(role(&asked, json!({"hd": "Example.com"}), None), Ok(Role::Rep));
-        assert_eq!(
-            role(&asked, json!({"hd": "example.com"}), Some(Role::Operator)),
-            Ok(Role::Operator)
-        );
-    }
-
-    #[test]
-    fn a_stored_secret_goes_to_no_other_issuer() {
-        let before = Settings::new(asked("https://a.example.com"), None).ok();
-        let without = |issuer| {
-            Settings::new(
-                v1::Provider {
-                    client_secret: String::new(),
-                    ..asked(issuer)
-                },
-                before.clone(),
-            )
-        };
-        assert_eq!(
-            without("https://a.example.com")
-                .unwrap()
-                .registration
-                .client_secret,
-            "secret"
-        );
-        assert!(without("https://b.example.com").is_err());
     }
 }

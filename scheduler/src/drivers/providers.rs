@@ -6,10 +6,12 @@
 use std::io;
 use std::time::Duration;
 
-use rebound_aws::{allowlist, chain};
+use rebound_aws::{Proxy, allowlist, chain};
 use rebound_service::backend::oidc::{HttpRequest, HttpResponse, Transport};
 use reqwest::header::{CONNECTION, HeaderValue};
-use reqwest::{Client, Url};
+use reqwest::{Certificate, Client, Url};
+
+use super::receivers;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -38,7 +40,7 @@ fn is_allowed(url: &Url, allowed: &[Url]) -> bool {
 
 #[tonic::async_trait]
 impl Transport for ProviderCalls {
-    async fn send(&self, request: HttpRequest) -> io::Result<HttpResponse> {
+    async fn send(&self, request: HttpRequest, authority: &str) -> io::Result<HttpResponse> {
         let failed = |error: reqwest::Error| io::Error::other(chain(&error.without_url()));
         let mut request = reqwest::Request::try_from(request).map_err(failed)?;
         if !is_allowed(request.url(), &self.allowed) {
@@ -52,7 +54,15 @@ impl Transport for ProviderCalls {
         request
             .headers_mut()
             .insert(CONNECTION, HeaderValue::from_static("close"));
-        let mut answer = self.client.execute(request).await.map_err(failed)?;
+        let client = match authority {
+            "" => self.client.clone(),
+            pem => {
+                let trusted = Certificate::from_pem_bundle(pem.as_bytes()).map_err(failed)?;
+                let builder = receivers::builder(Proxy::from_env().as_ref());
+                builder.tls_certs_only(trusted).build().map_err(failed)?
+            }
+        };
+        let mut answer = client.execute(request).await.map_err(failed)?;
         let mut whole = HttpResponse::default();
         *whole.status_mut() = answer.status();
         whole.headers_mut().clone_from(answer.headers());

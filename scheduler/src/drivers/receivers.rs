@@ -11,7 +11,7 @@ use rebound_aws::{Access, AwsError, Proxy, chain, sns};
 use rebound_service::backend::{DailySettings, Digest, Receivers, SendError};
 use rebound_text::hide_signature;
 use reqwest::header::RETRY_AFTER;
-use reqwest::{Client, NoProxy, StatusCode, Url, redirect};
+use reqwest::{Client, ClientBuilder, NoProxy, StatusCode, Url, redirect};
 
 use crate::config::{Config, parse_bucket};
 
@@ -88,26 +88,30 @@ pub fn client(allowed: &[Url], proxy: Option<Proxy>) -> Result<Client, String> {
             tracing::warn!(fix, "calls over https to webhooks or for ACME may fail");
         }
     };
-    let proxy = proxy.and_then(|proxy| {
-        let parsed = reqwest::Proxy::https(&proxy.url).inspect_err(|_| warn("HTTPS_PROXY is not a URL"));
-        Some(parsed.ok()?.no_proxy(NoProxy::from_string(&proxy.except)))
-    });
-    let builder = || {
-        let builder = Client::builder()
-            .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
-            .redirect(redirect::Policy::none())
-            .no_proxy()
-            .timeout(TIMEOUT);
-        match proxy.clone() {
-            Some(proxy) => builder.proxy(proxy),
-            None => builder,
-        }
-    };
-    let built = builder().build().or_else(|_| {
+    if proxy
+        .as_ref()
+        .is_some_and(|proxy| reqwest::Proxy::https(&proxy.url).is_err())
+    {
+        warn("HTTPS_PROXY is not a URL");
+    }
+    let built = builder(proxy.as_ref()).build().or_else(|_| {
         warn("install the package ca-certificates, and restart the server");
-        builder().tls_certs_only([]).build()
+        builder(proxy.as_ref()).tls_certs_only([]).build()
     });
     built.map_err(|error| chain(&error))
+}
+
+/// A client that follows no redirect. It leaves out a proxy that is not a URL.
+pub(super) fn builder(proxy: Option<&Proxy>) -> ClientBuilder {
+    let builder = Client::builder()
+        .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
+        .redirect(redirect::Policy::none())
+        .no_proxy()
+        .timeout(TIMEOUT);
+    match proxy.map(|proxy| (reqwest::Proxy::https(&proxy.url), &proxy.except)) {
+        Some((Ok(proxy), except)) => builder.proxy(proxy.no_proxy(NoProxy::from_string(except))),
+        _ => builder,
+    }
 }
 
 #[tonic::async_trait]

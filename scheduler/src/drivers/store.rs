@@ -24,6 +24,7 @@ use crate::config::StoreConfig;
 
 mod backlog;
 mod bundles;
+mod erase;
 pub mod error;
 pub(crate) mod generations;
 pub mod identity;

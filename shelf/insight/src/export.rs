@@ -355,6 +355,7 @@ const LATER_FIGURES: [&str; 5] = [
     "planogram_at_least",
     "displays_at_least",
 ];
+const LAST_FIGURE: &str = "score_at_most";
 
 impl Answer {
     /// The figure and the content of each column behind the key.
@@ -365,7 +366,7 @@ impl Answer {
                 columns.extend(cells.iter().map(|cell| (name, *cell)));
             }
         };
-        let is_early = |name: &str| !LATER_FIGURES.contains(&name);
+        let is_early = |name: &str| !LATER_FIGURES.contains(&name) && name != LAST_FIGURE;
         add(&VALUES, &is_early);
         add(&DOUBTS, &is_early);
         add(&REVIEW, &|name| {
@@ -373,8 +374,11 @@ impl Answer {
                 && is_early(name)
                 && !["checked", "targets_met", "uncertain"].contains(&name)
         });
-        add(&[&VALUES[..], &DOUBTS].concat(), &|name| !is_early(name));
+        add(&[&VALUES[..], &DOUBTS].concat(), &|name| {
+            !is_early(name) && name != LAST_FIGURE
+        });
         add(&ON_WORD, &|name| name.ends_with("_at_least"));
+        add(&VALUES, &|name| name == LAST_FIGURE);
         columns
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rebound_shelf::report::{Listing, PriceCheck, Report, ShareKind, Task};
-use rebound_shelf::visit::SceneKind;
+use rebound_shelf::report::{Listing, PriceCheck, Report, ShareKind};
+use rebound_shelf::visit::{SceneKind, Verdict};
 
 use crate::file::Builder;
 use crate::tables::Cell::Text;
@@ -30,7 +30,7 @@ impl Builder {
                 ],
             );
         }
-        self.add_actions(report);
+        self.add_tasks(report);
     }
 
     fn add_visit(&mut self, report: &Report) {
@@ -77,6 +77,7 @@ impl Builder {
                 Cell::scaled(Some(due.of)),
                 Cell::scaled(Some(due.open)),
                 Cell::scaled(Some(due.on_word)),
+                Cell::fraction(report.score_range().map(|[_, most]| most)),
             ],
         );
     }
@@ -168,31 +169,36 @@ impl Builder {
         }
     }
 
-    fn add_actions(&mut self, report: &Report) {
-        for action in &report.actions {
-            let product = report.assortment.iter().find(|one| one.sku == action.sku);
-            let (brand, category, own) =
-                product.map_or(("", "", false), |one| (&one.brand, &one.category, one.own));
-            let task = match action.task {
-                Task::Refill => "refill",
-                Task::Place => "place",
-                Task::MoreFacings { .. } => "more-facings",
-                Task::Move { .. } => "move",
-                Task::CorrectPrice { .. } => "correct-price",
-            };
-            let answer = action.answer.as_ref().map_or("", |answer| answer.verdict.name());
-            self.row(
-                Table::Actions,
-                &[
-                    Text(&action.sku),
-                    Text(&action.name),
-                    Text(brand),
-                    Text(category),
-                    Cell::of(own),
-                    Text(task),
-                    Text(answer),
-                ],
-            );
+    fn add_tasks(&mut self, report: &Report) {
+        for asked in report.asked() {
+            let product = report.assortment.iter().find(|product| product.sku == asked.sku);
+            let (name, brand, category, own) = product.map_or((asked.sku, "", "", false), |product| {
+                (&product.name, &product.brand, &product.category, product.own)
+            });
+            let [sku, name, task, answer] = [
+                asked.sku,
+                name,
+                asked.kind.name(),
+                asked.answer.map_or("", Verdict::name),
+            ]
+            .map(Text);
+            if asked.kind.is_action() {
+                self.row(
+                    Table::Actions,
+                    &[
+                        sku,
+                        name,
+                        Text(brand),
+                        Text(category),
+                        Cell::of(own),
+                        task,
+                        answer,
+                    ],
+                );
+            }
+            if asked.answer.is_some() {
+                self.row(Table::Answers, &[task, sku, name, Text(asked.subject), answer]);
+            }
         }
     }
 }

@@ -217,7 +217,11 @@ impl<'a> Reader<'a> {
         let blocks: HashMap<_, _> = blocks.into_iter().collect();
         let mut starts: Vec<Vec<usize>> = Vec::new();
         for table in Table::ALL {
-            let counts: Vec<u32> = decode_block(blocks.get(table.name()))?;
+            let counts: Vec<u32> = match (table, blocks.get(table.name())) {
+                // Earlier builds did not write this table.
+                (Table::Answers, None) => vec![0; starts[Table::Visits as usize].len() - 1],
+                (_, block) => decode_block(block)?,
+            };
             let ends = counts.iter().scan(0, |end, count| {
                 *end += *count as usize;
                 Some(*end)

@@ -84,11 +84,12 @@ impl View {
             .map(move |at| [all[at].0, all[self.shown(at)].0])
     }
 
-    /// How many of the last figures are bounds: they count what is open as bad news.
+    /// How many of the last figures are bounds: they count what is open as bad news. Only `score_at_most` counts it as
+    /// good news.
     pub(crate) fn bounds(self) -> usize {
         match self {
             View::Distribution | View::Availability => 2,
-            View::Execution => 3,
+            View::Execution => 4,
             View::Prices | View::Displays => 1,
             _ => 0,
         }
@@ -149,6 +150,7 @@ impl View {
                 ("score_at_least", Mean),
                 ("planogram_at_least", Ratio),
                 ("displays_at_least", Ratio),
+                ("score_at_most", Mean),
             ],
             View::Accuracy => &[
                 ("accuracy", Ratio),

@@ -20,7 +20,7 @@ use crate::query::{Dimension, Level, Plan, View};
 use crate::scan::Scan;
 
 /// Raise it when the same facts give other sums. A new figure or cut needs no new version.
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
 /// Most groups in one file of sums.
 const GROUPS_MAX: usize = 200_000;
 

@@ -57,23 +57,26 @@ pub enum Table {
     Shares,
     /// The displays of each brand, and each promotional material.
     Displays,
-    /// Each action, with the rep's answer.
+    /// Each action and gap, with the rep's answer.
     Actions,
+    /// Each answer of the rep, also to questions and to requests for photos.
+    Answers,
 }
 
 impl Table {
     /// All tables.
-    pub const ALL: [Table; 5] = [
+    pub const ALL: [Table; 6] = [
         Table::Visits,
         Table::Products,
         Table::Shares,
         Table::Displays,
         Table::Actions,
+        Table::Answers,
     ];
 
     /// The table's name in files and exports.
     pub fn name(self) -> &'static str {
-        ["visits", "products", "shares", "displays", "actions"][self as usize]
+        ["visits", "products", "shares", "displays", "actions", "answers"][self as usize]
     }
 
     pub(crate) fn columns(self) -> &'static [(&'static str, Kind)] {
@@ -109,6 +112,7 @@ impl Table {
                 ("displays_due", MaybeCount),
                 ("displays_open", MaybeCount),
                 ("displays_on_word", MaybeCount),
+                ("score_at_most", Scaled(WHOLE)),
             ],
             Table::Products => &[
                 ("product", Text),
@@ -159,6 +163,13 @@ impl Table {
                 ("category", Text),
                 ("own", Flag),
                 ("task", Text),
+                ("answer", Text),
+            ],
+            Table::Answers => &[
+                ("task", Text),
+                ("product", Text),
+                ("product_name", Text),
+                ("subject", Text),
                 ("answer", Text),
             ],
         }

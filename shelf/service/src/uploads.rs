@@ -14,9 +14,9 @@ use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::uploads::{
     Fate, NewPhoto, PHOTO_LABEL, RECEIPT_FIELD, UploadCommand, UploadedFile, VisitPhoto, check_id,
 };
-use rebound_core::state::visits::{REPLACES_LABEL, VisitRef};
+use rebound_core::state::visits::{REPLACES_LABEL, VisitRef, VisitState};
 use rebound_proto::{UploadUri, v1};
-use rebound_service::authz::{ADMIN, OPERATE, READ, READ_REPORT, VISIT, allow};
+use rebound_service::authz::{ADMIN, OPERATE, READ, READ_REPORT, SUBMIT, VISIT, allow};
 use rebound_service::backend::{Digest, Name, NodeError, Parts};
 use rebound_service::jobs::open_job;
 use rebound_service::{ApiError, CallContext, ErrorCode, calls};
@@ -265,6 +265,11 @@ async fn delete(
     let view = service
         .visit(call, timeout_us, VisitRef::Id(request.visit))
         .await?;
+    if view.row.state == VisitState::Complete && allow(SUBMIT, call).is_err() {
+        return Err(ApiError::denied(
+            "the photos of a finished visit are its evidence; ask an operator to delete one",
+        ));
+    }
     let (visit, date) = (view.row.id.clone(), view.row.record.date);
     if let Some(id) = &request.photo {
         check_id(id)?;

@@ -30,7 +30,12 @@ pub static TEXTS: Texts = Texts {
         }
     },
     cents_unread: "cents unread",
-    gap: "This place is empty. Refill it if you can.",
+    gap: |product, is_competitors| match (product, is_competitors) {
+        (Some(product), true) => format!("{product} has left a gap. Win it for one of ours if you can."),
+        (None, true) => "A competitor has left a gap. Win it for one of ours if you can.".to_owned(),
+        (Some(product), false) => format!("Refill this gap. It is probably for {product}."),
+        (None, false) => "This place is empty. Refill it if it is ours.".to_owned(),
+    },
     gaps: "Gaps",
     more_questions: "More questions",
     retake: |number, reasons| format!("Take photo {number} again: {reasons}."),
@@ -128,7 +133,6 @@ pub static TEXTS: Texts = Texts {
     stock_words: ["found", "missing", "open", "of"],
     on_word: "on the rep's word",
     on_photos: "by photos alone",
-    at_least: "at least",
     offer: "offer",
     not_main_shelf: "These photos show less than half of a shelf that an earlier visit saw, so they do not replace it. If it is the whole shelf, add a photo as “main shelf”.",
     checked_as: |store| {

@@ -48,7 +48,16 @@ pub static TEXTS: Texts = Texts {
         }
     },
     cents_unread: "Cent nicht lesbar",
-    gap: "Dieser Platz ist leer. Wenn möglich, bitte auffüllen.",
+    gap: |product, is_competitors| match (product, is_competitors) {
+        (Some(product), true) => {
+            format!("{product} hat eine Lücke. Wenn möglich, den Platz für uns gewinnen.")
+        }
+        (None, true) => {
+            "Ein Wettbewerber hat eine Lücke. Wenn möglich, den Platz für uns gewinnen.".to_owned()
+        }
+        (Some(product), false) => format!("Bitte diese Lücke auffüllen. Hierher gehört wohl {product}."),
+        (None, false) => "Dieser Platz ist leer. Bitte auffüllen, wenn er unserer ist.".to_owned(),
+    },
     gaps: "Lücken",
     more_questions: "Weitere Fragen",
     retake: |number, reasons| format!("Foto {number} bitte neu aufnehmen: {reasons}."),
@@ -146,7 +155,6 @@ pub static TEXTS: Texts = Texts {
     stock_words: ["gefunden", "fehlend", "offen", "von"],
     on_word: "ohne Foto bestätigt",
     on_photos: "allein nach Fotos",
-    at_least: "mindestens",
     offer: "Angebot",
     not_main_shelf: "Diese Fotos zeigen weniger als die Hälfte eines Regals, das ein früherer Besuch sah, und ersetzen es deshalb nicht. Ist es das ganze Regal, bitte ein Foto als „Stammregal“ hinzufügen.",
     checked_as: |store| {

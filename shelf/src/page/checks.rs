@@ -19,13 +19,8 @@ impl Page<'_> {
             (texts.share_targets, bounds.share_targets),
             (texts.displays, bounds.displays),
         ];
-        let bounded = |label: &str, details: &str, share, is_open| {
-            let value = format!(
-                "{} {}",
-                if is_open { texts.at_least } else { "" },
-                texts.percent(share)
-            );
-            row(&html! { (label) }, details, value.trim_start(), share, None)
+        let bounded = |label: &str, details: &str, range: [f64; 2]| {
+            row(&html! { (label) }, details, &texts.range(range), range[0], None)
         };
         let details = |bound: Bound| {
             let notes = [(bound.on_word, texts.on_word), (bound.open, texts.stock_words[2])];
@@ -44,13 +39,13 @@ impl Page<'_> {
         let on_photos = on_photos.map(|score| format!("{} {}", texts.percent(score), texts.on_photos));
         let rows = html! {
             @if let Some(bound) = stock.bound() {
-                (bounded(texts.availability, &texts.stock(stock), bound.share(), bound.open > 0))
+                (bounded(texts.availability, &texts.stock(stock), bound.range()))
             }
             @for (label, bound) in bounds {
-                @if let Some(bound) = bound { (bounded(label, &details(bound), bound.share(), bound.open > 0)) }
+                @if let Some(bound) = bound { (bounded(label, &details(bound), bound.range())) }
             }
-            @if let Some(score) = self.report.score_at_least() {
-                (bounded(texts.perfect_store, &on_photos.unwrap_or_default(), score, self.report.has_open_checks()))
+            @if let Some(range) = self.report.score_range() {
+                (bounded(texts.perfect_store, &on_photos.unwrap_or_default(), range))
             }
         };
         let is_doubtful = self.report.all_displays().any(DisplayCheck::is_doubtful);

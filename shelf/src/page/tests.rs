@@ -98,8 +98,8 @@ fn a_rep_reads_first_what_to_do_and_where() {
              Questions|The photos leave these open. Look at the shelf, and answer yes or no. \
              If a place shows the product, give its number too.|\
              No. |Oat|Is |Oat| here?|Place 1| Photo 1, shelf 1 of 2 from the top|\
-             Key figures|On the shelf |1 found, 2 open, of 3|at least 33%|Displays |2 of 5, 1 open|at least 40%|\
-             Perfect store |at least 37%|\
+             Key figures|On the shelf |1 found, 2 open, of 3|33–100%|Displays |2 of 5, 1 open|40–60%|\
+             Perfect store |37–80%|\
              Some photos may show the same display, which is counted twice then.|"
         ),
         "{words}"

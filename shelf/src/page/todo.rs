@@ -88,12 +88,11 @@ impl Page<'_> {
             @if !self.report.gaps.is_empty() {
                 ul.todo {
                     @for gap in &self.report.gaps {
-                        @let proposed = gap.proposals.iter().filter(|proposal| gap.confirmed().is_none_or(|sku| sku == proposal.sku));
                         @let area = gap.tag.iter().fold(gap.region.area, |area, tag| area.union(tag.area));
                         li {
                             (self.task(&gap.id, gap.answer.as_ref(), &html! {
                                 (gap.text)
-                                @for product in proposed.filter_map(|proposal| self.report.product(&proposal.sku)) { br; b { (name(&product.name)) } }
+                                @if let Some(product) = gap.confirmed().and_then(|sku| self.report.product(sku)) { br; b { (name(&product.name)) } }
                             }))
                             div.where { (self.view(gap.region.photo, Some(area), Zoom::Place, &html! {})) }
                         }

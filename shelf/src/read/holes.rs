@@ -12,7 +12,7 @@ use super::pack::Pack;
 use super::row::{Row, RowStyle, UNREAD};
 use super::tilt::Rect;
 use crate::geometry::Area;
-use crate::shelf::Facing;
+use crate::shelf::{Facing, Shelf};
 
 /// Minimum width of a gap, as a fraction of a pack's width. `GAP` applies above a tag or within a group.
 /// `GAP_BETWEEN_PRODUCTS` applies between different products, where shelves are often filled loosely.
@@ -55,6 +55,21 @@ pub fn without_packs(gap: Area, facings: &[Facing]) -> Option<Area> {
         }
     }
     (f64::from(free.width()) > LEFT_LEAST * f64::from(gap.width())).then_some(free)
+}
+
+/// True if a gap lies above all packs of a photo, and no tag marks a shelf there. It is then the fixture's top, or the wall.
+pub fn is_above_fixture(gap: Area, shelf: &Shelf) -> bool {
+    let tops = shelf
+        .facings
+        .iter()
+        .map(|pack| pack.area.top + pack.area.height() / 4);
+    tops.min().is_some_and(|top| {
+        gap.bottom <= top
+            && !shelf
+                .tags
+                .iter()
+                .any(|tag| gap.top < tag.area.top && tag.area.top <= top)
+    })
 }
 
 /// A place where no words were read.

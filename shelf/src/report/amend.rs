@@ -29,6 +29,7 @@ impl Report {
             note(&request.id, &mut request.answer);
         }
         self.gaps.iter_mut().for_each(|gap| gap.note(answers));
+        self.keep_earlier(answers);
         self.actions
             .sort_by_key(|action| answer_rank(action.answer.as_ref()));
         for (priority, action) in (1..).zip(&mut self.actions) {
@@ -74,9 +75,7 @@ impl Report {
         for question in &mut self.questions {
             question.text = (texts.question)(&question.name, question.family.is_some());
         }
-        for gap in &mut self.gaps {
-            texts.gap.clone_into(&mut gap.text);
-        }
+        self.word_gaps();
         for request in &mut self.requests {
             request.text = (texts.request)(&request.subject);
         }

@@ -99,8 +99,8 @@ impl Report {
         all.extend(rules.must_stock.keys().map(|sku| (*sku, without_finding)));
         all.extend(facings.keys().map(|sku| (*sku, Presence::Present)));
         all.extend(&findings);
-        for action in &self.actions {
-            all.entry(&action.sku).or_insert(Presence::NotChecked);
+        for asked in self.asked().filter(|asked| !asked.sku.is_empty()) {
+            all.entry(asked.sku).or_insert(Presence::NotChecked);
         }
 
         let usual_currency = currency(catalogue, store);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::figures::rounded;
-use super::{Figures, Ratio, Report};
+use super::{Ratio, Report, shares};
 use crate::catalogue::{Catalogue, Store};
 use crate::visit::SceneKind;
 
@@ -42,6 +42,16 @@ impl Bound {
         })
     }
 
+    /// The share if all that is open is bad news, and if it is all good news.
+    pub fn range(self) -> [f64; 2] {
+        [self.share(), Ratio::new(self.most(), self.of).share]
+    }
+
+    /// How many may be as agreed.
+    fn most(self) -> u32 {
+        self.count.saturating_add(self.open)
+    }
+
     /// From 0 to 1.
     pub fn share(self) -> f64 {
         Ratio::new(self.count, self.of).share
@@ -49,8 +59,8 @@ impl Bound {
 }
 
 impl Report {
-    /// Fills in the bounds, and the scores that follow from them.
-    pub(super) fn add_bounds(&mut self, catalogue: &Catalogue, store: &Store) {
+    /// Fills in the bounds. With `has_score`, also the scores that follow from them.
+    pub(super) fn add_bounds(&mut self, catalogue: &Catalogue, store: &Store, has_score: bool) {
         let figures = &self.figures;
         let planograms = store
             .planograms
@@ -78,9 +88,21 @@ impl Report {
             share_targets: of(figures.share_targets, targets as u32),
             displays: self.displays_bound(),
         };
-        self.figures.perfect_store_at_least = self.score(Bound::share);
-        self.figures.perfect_store_on_photos =
-            self.score(|bound| Ratio::new(bound.count - bound.on_word, bound.of).share);
+        let reached =
+            shares::targets_reached(&self.shares, &catalogue.targets).map_or(0.0, |(_, score)| score);
+        let ends = [
+            self.score(reached, |bound| bound.count, 0.0),
+            self.score(reached, Bound::most, 1.0),
+        ];
+        // A range from nothing to all is no score.
+        if has_score && ends != [Some(0.0), Some(1.0)] {
+            self.figures.perfect_store_on_photos =
+                self.score(reached, |bound| bound.count - bound.on_word, 0.0);
+            [
+                self.figures.perfect_store_at_least,
+                self.figures.perfect_store_at_most,
+            ] = ends;
+        }
     }
 
     /// The SKUs of the products on the photos whose agreed price was compared with no tag.
@@ -118,13 +140,39 @@ impl Report {
         }
     }
 
-    /// The perfect-store score if all that is open is bad news. So leaving something out never raises it.
-    pub fn score_at_least(&self) -> Option<f64> {
-        let plain = self.figures.perfect_store?;
-        match self.figures.perfect_store_at_least {
-            None if self.has_open_checks() => self.score(Bound::share),
-            stored => stored.or(Some(plain)),
+    /// The perfect-store score if all that is open is bad news, and if it is all good news. So leaving something out never
+    /// raises the first.
+    pub fn score_range(&self) -> Option<[f64; 2]> {
+        let figures = &self.figures;
+        if let Some(ends) = figures.perfect_store_at_least.zip(figures.perfect_store_at_most) {
+            return Some(ends.into());
         }
+        let plain = figures.perfect_store?;
+        if !self.has_open_checks() {
+            return Some([figures.perfect_store_at_least.unwrap_or(plain); 2]);
+        }
+        // A report of an earlier version lacks the weights of targets. Their part is what the others leave of its score.
+        let parts = [
+            figures.availability,
+            figures.price_compliance,
+            figures.planogram_compliance,
+            figures.displays,
+        ];
+        let reached = plain
+            + parts
+                .iter()
+                .flatten()
+                .map(|ratio| plain - ratio.share)
+                .sum::<f64>();
+        let least = figures
+            .perfect_store_at_least
+            .or(self.score(reached, |bound| bound.count, 0.0))?;
+        Some([least, self.score(reached, Bound::most, 1.0)?])
+    }
+
+    /// The lower end of [`Report::score_range`].
+    pub fn score_at_least(&self) -> Option<f64> {
+        self.score_range().map(|[least, _]| least)
     }
 
     /// True if the true score may be above [`Report::score_at_least`].
@@ -147,30 +195,17 @@ impl Report {
         .flatten()
     }
 
-    fn score(&self, share: impl Fn(Bound) -> f64) -> Option<f64> {
-        let Figures {
-            availability,
-            price_compliance,
-            planogram_compliance,
-            displays,
-            ..
-        } = self.figures;
-        // The report lacks the weights of targets. Their part is what the other parts leave of the plain score.
-        let plain = [availability, price_compliance, planogram_compliance, displays];
-        let score = self.figures.perfect_store?;
-        let reached = score
-            + plain
-                .iter()
-                .flatten()
-                .map(|ratio| score - ratio.share)
-                .sum::<f64>();
-        let targets = self
-            .bounds()
-            .share_targets
-            .map(|bound| reached * (1.0 - f64::from(bound.open) / f64::from(bound.of)));
-        let parts = Vec::from_iter(self.score_parts().map(share).chain(targets));
-        Some(rounded(
-            (parts.iter().sum::<f64>() / parts.len().max(1) as f64).clamp(0.0, 1.0),
-        ))
+    /// The mean of all parts. `good` says how many of a part count. The targets that were checked have the score `reached`,
+    /// and the others the score `open`.
+    fn score(&self, reached: f64, good: impl Fn(Bound) -> u32, open: f64) -> Option<f64> {
+        let targets = self.bounds().share_targets.map(|bound| {
+            let unknown = f64::from(bound.open) / f64::from(bound.of);
+            reached * (1.0 - unknown) + open * unknown
+        });
+        let shares = self
+            .score_parts()
+            .map(|bound| Ratio::new(good(bound), bound.of).share);
+        let parts = Vec::from_iter(shares.chain(targets));
+        (!parts.is_empty()).then(|| rounded((parts.iter().sum::<f64>() / parts.len() as f64).clamp(0.0, 1.0)))
     }
 }

@@ -99,7 +99,6 @@ impl Report {
             &Proposer::new(&scene, &rules, &store, visit),
             photos,
             visit,
-            texts,
         );
         let check = Check {
             gaps: &gaps,
@@ -138,7 +137,8 @@ impl Report {
         let all_displays = [&displays[..], &promotions].concat();
         let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &all_displays, &scene);
         let is_unknown = |one: &Warning| matches!(one.problem, Problem::UnknownStore { .. });
-        if !complete || sections.has_part() || warnings.iter().any(is_unknown) {
+        let is_whole = complete && !sections.has_part() && !warnings.iter().any(is_unknown);
+        if !is_whole {
             figures.perfect_store = None;
         }
 
@@ -178,6 +178,7 @@ impl Report {
             ),
             retakes,
             requests,
+            earlier_answers: Vec::new(),
             promotions,
             panoramas: Vec::new(),
             figures,
@@ -207,10 +208,12 @@ impl Report {
                 .collect(),
         };
         report.panoramas = panoramas.all;
+        report.keep_earlier(&visit.answers);
         report.products = products::mentioned(&report, catalogue);
+        report.word_gaps();
         report.add_assortment(basis.index, true);
         report.must_stock = Some(report.stock());
-        report.add_bounds(catalogue, &store);
+        report.add_bounds(catalogue, &store, is_whole && recognition.poor.is_empty());
         report.all_checked = report.has_checked_all();
         report
     }

@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use super::proposals::{Proposer, Reason};
 use super::scene::Scene;
 use super::{Region, Report};
-use crate::language::Texts;
 use crate::shelf::{Gap, ItemRef, Tag};
 use crate::visit::{Answer, Photo, Verdict, Visit};
 
 /// Maximum number of such tasks in a report.
 const GAPS_MAX: usize = 200;
+const ID_START: &str = "gap:";
 
 /// An empty place. The rep answers [`Verdict::Done`] if she has refilled it, [`Verdict::NotPossible`] if its product is
-/// out of stock, and [`Verdict::Wrong`] if it is no gap.
+/// out of stock, and [`Verdict::Wrong`] if it is no gap. She may name any product: see [`Proposal::id`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GapTask {
     /// Takes an answer that names no product.
@@ -27,6 +27,10 @@ pub struct GapTask {
     pub tag: Option<Tag>,
     /// What may belong there, the likeliest first.
     pub proposals: Vec<Proposal>,
+    /// True if it is probably a competitor's place. It is then a chance to win space, and [`Verdict::Done`] says that she
+    /// has won it.
+    #[serde(default)]
+    pub competitor: bool,
     /// The task in the report's language.
     pub text: String,
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -49,18 +53,34 @@ fn is_about(id: &str, gap: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }
 
+/// Splits the id of an answer to a gap into the gap's own id, and the SKU that it names.
+pub(super) fn split_id(id: &str) -> Option<(&str, Option<&str>)> {
+    let (place, sku) = id.strip_prefix(ID_START)?.split_once(':').unzip();
+    Some((place.map_or(id, |place| &id[..ID_START.len() + place.len()]), sku))
+}
+
 impl GapTask {
+    /// The SKU that the id of an answer to a gap names.
+    pub fn sku_in(id: &str) -> Option<&str> {
+        split_id(id)?.1
+    }
+
+    /// True if the rep still has to see to it. A chance to win space is no duty.
+    pub fn is_undone(&self) -> bool {
+        self.answer.is_none() && !self.competitor
+    }
+
     /// The product of which the rep has said that it belongs here.
     pub fn confirmed(&self) -> Option<&str> {
         let answer = self
             .answer
             .as_ref()
             .filter(|answer| answer.verdict != Verdict::Wrong)?;
-        answer.action.splitn(3, ':').nth(2)
+        GapTask::sku_in(&answer.action)
     }
 
     pub(super) fn asks(&self, id: &str) -> bool {
-        self.id == id || self.proposals.iter().any(|proposal| proposal.id == id)
+        is_about(id, &self.id)
     }
 
     pub(super) fn note(&mut self, answers: &[Answer]) {
@@ -70,20 +90,29 @@ impl GapTask {
 }
 
 impl Report {
-    /// True if a gap has no answer yet.
+    /// True if a gap that may be the customer's own has no answer yet.
     pub fn has_open_gaps(&self) -> bool {
-        self.gaps.iter().any(|gap| gap.answer.is_none())
+        self.gaps.iter().any(GapTask::is_undone)
+    }
+
+    /// Writes each gap's sentence in the report's language.
+    pub(super) fn word_gaps(&mut self) {
+        let texts = self.language.texts();
+        for at in 0..self.gaps.len() {
+            let gap = &self.gaps[at];
+            // A brand beside the gap says too little about which of its products belongs there.
+            let likeliest = gap
+                .proposals
+                .first()
+                .filter(|proposal| proposal.reasons != [Reason::Brand])
+                .and_then(|proposal| self.product(&proposal.sku));
+            self.gaps[at].text = (texts.gap)(likeliest.map(|product| &*product.name), gap.competitor);
+        }
     }
 }
 
 /// One task for each gap, however many photos show it. Those that may be the customer's own come first.
-pub fn tasks(
-    scene: &Scene,
-    proposer: &Proposer,
-    photos: &[&Photo],
-    visit: &Visit,
-    texts: &Texts,
-) -> Vec<GapTask> {
+pub fn tasks(scene: &Scene, proposer: &Proposer, photos: &[&Photo], visit: &Visit) -> Vec<GapTask> {
     let mut gaps: BTreeMap<ItemRef, Vec<(u32, &Gap)>> = BTreeMap::new();
     for (photo, shelf) in (0..)
         .zip(scene.shelves)
@@ -105,7 +134,7 @@ pub fn tasks(
             )
         });
         let (job, task, area) = keys.min()?;
-        let id = format!("gap:{job}.{task}.{}.{}", area.left, area.top);
+        let id = format!("{ID_START}{job}.{task}.{}.{}", area.left, area.top);
         let &(photo, gap) = views
             .iter()
             .max_by_key(|(_, gap)| (gap.tag.is_some(), gap.duplicate_of.is_none()))?;
@@ -120,8 +149,10 @@ pub fn tasks(
                 sku: sku.to_owned(),
                 reasons,
             });
+        let proposals = Vec::from_iter(proposals);
         let mut task = GapTask {
-            proposals: proposals.collect(),
+            competitor: proposer.is_competitors(views, proposals.first().map(|likeliest| &*likeliest.sku)),
+            proposals,
             id,
             region: Region {
                 photo,
@@ -131,7 +162,7 @@ pub fn tasks(
                 sku: None,
                 ..tag.clone()
             }),
-            text: texts.gap.to_owned(),
+            text: String::new(),
             answer: None,
         };
         task.note(&visit.answers);
@@ -150,6 +181,7 @@ pub fn tasks(
             .and_then(|proposal| scene.catalogue.product(&proposal.sku));
         (
             task.answer.is_some(),
+            task.competitor,
             product.is_none_or(|product| !product.own),
             task.tag.is_none(),
         )

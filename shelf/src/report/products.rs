@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalogue::{Catalogue, Product};
 
-use super::Report;
+use super::{GapTask, Report};
 
 /// What people need to know a product by.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,15 +31,15 @@ impl Report {
 pub fn mentioned(report: &Report, catalogue: &Catalogue) -> Vec<ProductCard> {
     let shelves = report.shelves.iter().flat_map(|photo| &photo.shelf);
     let facings = shelves.flat_map(|shelf| &shelf.facings);
-    let mut skus: BTreeSet<&String> = facings.flat_map(|facing| &facing.sku).collect();
-    skus.extend(report.actions.iter().map(|action| &action.sku));
-    skus.extend(report.questions.iter().map(|question| &question.sku));
+    let mut skus: BTreeSet<&str> = facings.filter_map(|facing| facing.sku.as_deref()).collect();
+    skus.extend(report.asked().map(|asked| asked.sku));
+    skus.extend(report.gaps.iter().filter_map(GapTask::confirmed));
     skus.extend(
         report
             .gaps
             .iter()
             .flat_map(|gap| &gap.proposals)
-            .map(|proposal| &proposal.sku),
+            .map(|proposal| &*proposal.sku),
     );
     let card = |product: &Product| ProductCard {
         sku: product.sku.clone(),

@@ -134,6 +134,29 @@ impl<'a> Proposer<'a> {
         all
     }
 
+    /// True if a gap is probably a competitor's: by its `likeliest` product, or else by the brands beside it.
+    pub fn is_competitors(&self, views: &[(u32, &Gap)], likeliest: Option<&str>) -> bool {
+        let is_ours = |product: &Product| product.own || self.rules.must_stock.contains_key(&*product.sku);
+        let products = &self.scene.catalogue.products;
+        // A catalogue that marks nothing as its own names no competitors.
+        if !products.iter().any(|product| product.own) {
+            return false;
+        }
+        if let Some(product) = likeliest.and_then(|sku| self.scene.catalogue.product(sku)) {
+            return !is_ours(product);
+        }
+        let is_theirs = |brand: &str| {
+            !products
+                .iter()
+                .any(|product| product.brand == brand && is_ours(product))
+        };
+        let neighbours = views
+            .iter()
+            .flat_map(|(photo, gap)| beside(&self.scene.packs[*photo as usize], gap.row, gap.area));
+        let mut brands = neighbours.flatten().map(|pack| pack.brand).peekable();
+        brands.peek().is_some() && brands.all(|brand| brand.is_some_and(is_theirs))
+    }
+
     fn has_lost_facings(&self, sku: &str) -> bool {
         self.last_rows
             .iter()

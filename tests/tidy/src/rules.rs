@@ -50,7 +50,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-web", "api core memory proto tls"),
     (
         "rebound-shelf-web",
-        "api core insight memory pictures proto scheduler service shelf shelf-service strip turns web",
+        "api core insight memory pictures proto scheduler service shelf shelf-service strip text turns web",
     ),
     ("rebound-client", "progress proto tls"),
     ("rebound-pictures", "client jpeg shelf text"),

@@ -139,14 +139,16 @@ impl Rep<'_> {
     }
 
     async fn delete(&self, id: &str) {
-        note("a rep deletes", id);
+        note("an operator deletes", id);
         self.ledger
             .borrow_mut()
             .get_mut(&self.key(id))
             .unwrap()
             .is_deleted = true;
+        // Once her visit is complete, a rep may not do it herself.
+        let operator = App::new(self.app.cluster, self.app.tenant, Role::Operator, "office");
         call!(
-            self.app,
+            operator,
             Uploads.delete,
             DeleteUploadsRequest {
                 visit: &self.visit,

@@ -259,7 +259,7 @@ impl Host for ThisServer {
 
 #[async_trait]
 impl oidc::Transport for ThisServer {
-    async fn send(&self, _: oidc::HttpRequest) -> std::io::Result<oidc::HttpResponse> {
+    async fn send(&self, _: oidc::HttpRequest, _: &str) -> std::io::Result<oidc::HttpResponse> {
         Err(std::io::ErrorKind::HostUnreachable.into())
     }
 }

@@ -1,8 +1,8 @@
 // Signs in, and shows the bar at the top of the pages for desks.
 
 import { hasGerman, language, switchLanguage, translated } from "./language.js";
-import { html, render } from "./preact.js";
-import { openSession, useAccess } from "./session.js";
+import { html, render, useEffect } from "./preact.js";
+import { openSession, toSignIn, useAccess } from "./session.js";
 import { Loading, ProblemNotice, useLoad } from "./ui.js";
 
 /** @import { Session } from "./session.js" */
@@ -11,7 +11,7 @@ import { Loading, ProblemNotice, useLoad } from "./ui.js";
 const PAGES = [
   { url: "/office", name: translated("Head office", "Zentrale"), about: translated("Distribution, availability, share and prices.", "Distribution, Verfügbarkeit, Regalanteil und Preise."), roles: "reader submitter operator admin" },
   { url: "/rep", name: translated("Visits", "Besuche"), about: translated("Photograph a shelf, and see what to do.", "Ein Regal fotografieren und sehen, was zu tun ist."), roles: "rep submitter operator admin" },
-  { url: "/map", name: translated("Map", "Karte"), about: translated("Are we in time, what does it cost, and why?", "Sind wir im Zeitplan, was kostet es und warum? Auf Englisch."), roles: "reader submitter operator admin monitor" },
+  { url: "/map", name: translated("Machines", "Rechner"), about: translated("The computers that read the photos: are they in time, and what do they cost?", "Die Rechner, die die Fotos lesen: Sind sie im Zeitplan, und was kosten sie? Auf Englisch."), roles: "reader submitter operator admin monitor" },
   { url: "/settings", name: translated("Settings", "Einstellungen"), about: translated("Company sign-in, recogniser, retention, tokens, webhook and exports.", "Firmenanmeldung, Erkennung, Aufbewahrung, Tokens, Webhook und Exporte."), roles: "operator admin" },
 ];
 
@@ -27,8 +27,14 @@ export function pagesOf(session) {
 export function start(Page) {
   function Frame() {
     const { value: session, problem } = useLoad(() => openSession(), []);
+    useEffect(() => {
+      // A colleague who gets this address in a new browser must learn where she can sign in.
+      if (session?.connected && session.environment !== "default" && !location.search && location.pathname !== "/") {
+        history.replaceState(history.state, "", `?${new URLSearchParams({ company: session.environment })}${location.hash}`);
+      }
+    }, [session]);
     if (useAccess() !== "granted" || problem?.status === 401) {
-      location.replace("/signin");
+      toSignIn();
       return null;
     }
     const link = (/** @type {PAGES[0]} */ page) =>

@@ -44,3 +44,13 @@ export function percent(share) {
 export function finePercent(share) {
   return (Math.floor(share * 1000 + 1e-6) / 1000).toLocaleString(language, { style: "percent", maximumFractionDigits: 1 });
 }
+
+/**
+ * "90–95%", or one value if both ends look the same.
+ * @param {number} least
+ * @param {number} most
+ */
+export function range(least, most, format = percent) {
+  const [from, to] = [format(least), format(most)];
+  return from === to ? to : `${from.replace(/\s?%$/, "")}–${to}`;
+}

@@ -15,8 +15,10 @@ const SESSION = "/v1/session";
 const SIGNED_OUT = "signed out";
 /** Holds the last session with a provider, until she signs out or somebody else signs in. */
 const LAST = "last";
+/** In `sessionStorage`. */
+const TARGET = "target";
 /** The keys that outlive a session. They hold nothing that a server told about a tenant. */
-const LASTING = /^(language|inviter|company|attempt|last|clock|signed out|\/v1\/settings|unsent .*)$/;
+const LASTING = /^(language|inviter|company|attempts|last|clock|signed out|\/v1\/settings|unsent .*)$/;
 
 /** This tab's person, as the outbox and the copies name their owner. */
 export let person = "";
@@ -122,6 +124,19 @@ export async function openSession(patienceMs, isInVisit) {
   addEventListener("storage", ({ key }) => (key === SESSION || key === SIGNED_OUT) && follow());
   addEventListener("pageshow", ({ persisted }) => persisted && follow());
   return session;
+}
+
+/** Goes to the page for signing in, and remembers where this tab was. After signing out, the next person begins afresh. */
+export function toSignIn() {
+  const target = access === "left" || kept(SIGNED_OUT) ? "/" : location.pathname + location.search + location.hash;
+  sessionStorage.setItem(TARGET, target);
+  const company = new URLSearchParams(location.search).get("company");
+  location.replace(company ? `/signin/${encodeURIComponent(company)}` : "/signin");
+}
+
+/** Where this tab was before {@link toSignIn}. */
+export function targetOfSignIn() {
+  return sessionStorage.getItem(TARGET) ?? "/";
 }
 
 /** Follows what another tab has done. */

@@ -73,6 +73,7 @@ const ICONS = {
   pictures: "M4 5h16v14H4zM4 16l5-5 4 4 2.5-2.5L20 17M15.5 9h.01",
   alert: "M12 4l9 16H3zM12 10v4M12 17h.01",
   clock: "M12 4a8 8 0 100 16 8 8 0 000-16M12 8v4l3 2",
+  info: "M12 4a8 8 0 100 16 8 8 0 000-16M12 11v5M12 8h.01",
   share: "M12 15V4M8 8l4-4 4 4M5 13v7h14v-7",
 };
 
@@ -92,6 +93,26 @@ export function Loading({ height, label = translated("Loading", "Lädt") }) {
 /** @param {{problem?: Problem}} props */
 export function ProblemNotice({ problem }) {
   return problem && html`<p class="notice bad" role="alert">${problem.message}</p>`;
+}
+
+/**
+ * The mark behind which a page has its definitions and caveats.
+ * @param {{children: Children}} props
+ */
+export function HowCounted({ children }) {
+  const [isOpen, setOpen] = useState(false);
+  const title = translated("How this is counted", "So wird gezählt");
+  return html`<button class="plain how-counted" aria-label=${title} title=${title} onClick=${() => setOpen(true)}><${Icon} name="info" /></button>
+    ${isOpen && html`<${Dialog} title=${title} onClose=${() => setOpen(false)}>${children}<//>`}`;
+}
+
+/**
+ * What is known, and what is open, as one bar. Words beside it must say the same.
+ * @param {{bad: number, good: number, open: number}} props
+ */
+export function Tally(props) {
+  const parts = Object.entries(props).filter(([, size]) => size > 0);
+  return html`<span class="tally" aria-hidden="true">${parts.map(([kind, size]) => html`<i class=${kind} style=${{ flexGrow: size }} />`)}</span>`;
 }
 
 /**
@@ -118,9 +139,9 @@ export function Dialog({ title, onClose, isWide, closeLabel = translated("Close"
 
 /**
  * Asks before a change. `onConfirm` gets the fields among the children. If it fails, the dialog stays and says why.
- * @param {{title: string, verb: string, onConfirm: (fields: FormData) => Promise<unknown>, onClose: () => void, children?: Children}} props
+ * @param {{title: string, verb: string, onConfirm: (fields: FormData) => Promise<unknown>, onClose: () => void, besides?: Children, children?: Children}} props
  */
-export function Confirm({ title, verb, onConfirm, onClose, children }) {
+export function Confirm({ title, verb, onConfirm, onClose, besides, children }) {
   const [state, setState] = useState(/** @type {{isBusy?: boolean, problem?: Problem}} */ ({}));
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
   const submit = (event) => {
@@ -131,11 +152,14 @@ export function Confirm({ title, verb, onConfirm, onClose, children }) {
   return html`<${Dialog} title=${title} onClose=${onClose}>
     <form class="stack" onSubmit=${submit}>
       ${children}
-      <${ProblemNotice} problem=${state.problem} />
-      <div class="row">
-        <button class="primary" disabled=${state.isBusy}>${verb}</button>
-        <button type="button" onClick=${onClose}>${translated("Not now", "Jetzt nicht")}</button>
-      </div>
+      <footer class="stack">
+        <${ProblemNotice} problem=${state.problem} />
+        <div class="row">
+          <button class="primary" disabled=${state.isBusy}>${verb}</button>
+          ${besides}
+          <button type="button" onClick=${onClose}>${translated("Not now", "Jetzt nicht")}</button>
+        </div>
+      </footer>
     </form>
   <//>`;
 }

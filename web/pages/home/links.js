@@ -8,11 +8,19 @@ import { html } from "../common/preact.js";
 /** @typedef {Api.Schemas["Link"]} Link */
 
 export const ROLES = ["rep", "reader", "submitter", "operator"];
+/** @type {Record<string, string>} */
+const DUTIES = translated(
+  { rep: "visits stores", reader: "sees head office’s figures", submitter: "sees the figures, and visits stores", operator: "also manages people, catalogue and settings" },
+  { rep: "besucht Märkte", reader: "sieht die Kennzahlen der Zentrale", submitter: "sieht die Kennzahlen und besucht Märkte", operator: "verwaltet auch Personen, Katalog und Einstellungen" },
+);
 const HOURS = translated(
   { 1: "1 hour", 24: "1 day", 72: "3 days", 168: "7 days", 336: "14 days", 720: "30 days", 2160: "90 days" },
   { 1: "1 Stunde", 24: "1 Tag", 72: "3 Tage", 168: "7 Tage", 336: "14 Tage", 720: "30 Tage", 2160: "90 Tage" },
 );
 const TIME = new Intl.DateTimeFormat(translated("en-GB", "de"), { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
+
+/** @param {Person} person */
+export const hasLeft = (person) => person.revoked || person.account === "refused";
 
 /** @returns {Promise<Person[]>} */
 export function allPeople() {
@@ -50,7 +58,7 @@ export async function makeLink(name, role, fields, person) {
 /** @param {{label: string, role?: string}} props */
 export function RoleField({ label, role }) {
   return html`<label class="field">
-    <span>${label}</span><select name="role">${ROLES.map((one) => html`<option defaultSelected=${one === role}>${one}</option>`)}</select>
+    <span>${label}</span><select name="role">${ROLES.map((one) => html`<option value=${one} defaultSelected=${one === role}>${one}: ${DUTIES[one]}</option>`)}</select>
   </label>`;
 }
 

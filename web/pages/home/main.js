@@ -28,17 +28,17 @@ function Home({ session }) {
   if (dialog === "list") {
     return html`<main class="narrow stack"><h1 class="for-readers">Rebound</h1><${InviteList} onClose=${() => (close(), people.reload())} /></main>`;
   }
-  return html`<main class="narrow stack">
+  return html`<main class="wide-page stack">
     <h1 class="for-readers">Rebound</h1>
     <${CompanyHint} session=${session} />
     ${isOperator && html`<${FirstSteps} people=${people.value} onInvite=${inviteList} />`}
-    ${pagesOf(session).map(
+    <div class="columns pages">${pagesOf(session).map(
       (page) =>
         html`<a class="card row spread" href=${page.url}>
           <div><h2>${page.name}</h2><p class="quiet">${page.about}</p></div>
           <${Icon} name="next" />
         </a>`,
-    )}
+    )}</div>
     ${isOperator && html`<${People} session=${session} ...${people} onList=${inviteList} />`}
     <div class="row">
       ${!session.connected && html`<button onClick=${() => setDialog("device")}>${translated("Sign in on another device", "Auf einem anderen Gerät anmelden")}</button>`}

@@ -2,6 +2,7 @@
 
 import { api } from "../common/api.js";
 import { translated } from "../common/language.js";
+import { StockAll } from "../common/must-stock.js";
 import { html } from "../common/preact.js";
 import { Icon, useLoad } from "../common/ui.js";
 
@@ -11,7 +12,7 @@ const UPLOAD = "/office#view=catalogue&upload=";
 
 /** @param {{people?: Person[], onInvite: () => void}} props */
 export function FirstSteps({ people, onInvite }) {
-  const { value } = useLoad(() => Promise.all([api("GET /v1/catalogues"), api("GET /v1/visits", { limit: 1 })]), []);
+  const { value, reload } = useLoad(() => Promise.all([api("GET /v1/catalogues"), api("GET /v1/visits", { limit: 1 })]), []);
   if (!value || !people) return null;
   const [{ catalogues }, { visits }] = value;
   const newest = catalogues.at(-1);
@@ -45,6 +46,21 @@ export function FirstSteps({ people, onInvite }) {
       verb: translated("Upload stores", "Märkte hochladen"),
     },
     {
+      title: translated("What stores must stock", "Pflichtsortiment"),
+      about: translated(
+        "A report looks for these products. For wrong prices, also upload a list with the columns sku and price.",
+        "Nach diesen Produkten sucht ein Bericht. Für falsche Preise zusätzlich eine Liste mit den Spalten sku und price hochladen.",
+      ),
+      isDone: newest?.must_stock,
+      // Some companies want only their share of shelf.
+      isOptional: visits.length > 0,
+      offersAll: Boolean(newest?.products),
+      file: "must_stock.csv",
+      columns: "store,sku,min_facings",
+      href: UPLOAD,
+      verb: translated("Upload a list", "Liste hochladen"),
+    },
+    {
       title: translated("People", "Personen"),
       about: translated(
         "Your list of stores will do, or an export from Entra ID or Google. Or set up company sign-in under Settings.",
@@ -63,18 +79,19 @@ export function FirstSteps({ people, onInvite }) {
       verb: translated("Begin a visit", "Besuch beginnen"),
     },
   ];
-  const next = steps.find((step) => !step.isDone);
+  const next = steps.find((step) => !step.isDone && !step.isOptional);
   if (!next) return null;
   return html`<section class="card stack">
     <h2>${translated("First steps", "Erste Schritte")}</h2>
     <ol class="stack steps">
       ${steps.map((step, at) => {
-        const look = step === next ? "button primary" : "button";
+        const look = step === next && !step.offersAll ? "button primary" : "button";
         return html`<li class="stack">
           <h3 class="row spread">${at + 1}. ${step.title}${Boolean(step.isDone) && html`<span class="badge good"><${Icon} name="check" />${translated("Done", "Erledigt")}</span>`}</h3>
           ${!step.isDone &&
           html`<p class="quiet">${step.about}</p>
             <div class="row">
+              ${step.offersAll && html`<${StockAll} after=${newest?.revision} isPrimary=${step === next} onSaved=${reload} />`}
               ${step.href ? html`<a class=${look} href=${step.href}>${step.verb}</a>` : html`<button class=${look} onClick=${onInvite}>${step.verb}</button>`}
               ${step.file && html`<a download=${step.file} href="data:text/csv;charset=utf-8,${encodeURIComponent(`sep=,\r\n${step.columns}\r\n`)}">${translated(`${step.file} to fill in`, `${step.file} zum Ausfüllen`)}</a>`}
             </div>`}

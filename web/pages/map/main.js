@@ -40,7 +40,7 @@ function Connection({ view, role }) {
   const { frame, problem } = useLive(view.environment);
   if (frame) return html`<${Console} view=${view} role=${role} live=${frame} problem=${problem} />`;
   return html`<main class="desk map">
-    <div class="toolbar"><h1>Map</h1></div>
+    <div class="toolbar"><h1>Machines</h1></div>
     <${ProblemNotice} problem=${problem} />
     ${problem && view.environment && html`<p><a href="/map">Show all that you may see</a></p>`}
     ${!problem && html`<${Loading} height="9.75rem" label="Loading the map" /><${Loading} height="24rem" />`}

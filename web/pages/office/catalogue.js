@@ -3,11 +3,13 @@
 import { api, path, withPerson } from "../common/api.js";
 import { count } from "../common/format.js";
 import { translated } from "../common/language.js";
+import { StockAll } from "../common/must-stock.js";
 import { html, useState } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { Import } from "./import.js";
 import { dayName } from "./periods.js";
 import { ProductFace, useProducts } from "./products.js";
+import { Stores } from "./stores.js";
 import { LISTS } from "./words.js";
 
 /** @typedef {Api.Schemas["CatalogueContents"]} Revision */
@@ -58,8 +60,20 @@ export function Catalogue({ address, canChange }) {
         "Für den Anfang genügen die Produkt- und Marktlisten, wie sie in Excel oder CSV vorliegen. Vor dem Speichern ist zu sehen, was sich ändert.",
       )}</p>
     </div>`}
-    ${newest && html`<${Lists} newest=${newest} /><${Products} key=${newest.revision} />`}
+    ${newest && html`<${Lists} newest=${newest} /><${Products} key=${newest.revision} />${newest.stores > 0 && html`<${Stores} revision=${newest.revision} canChange=${canChange} onChanged=${reload} />`}`}
     ${isImporting && html`<${Import} onClose=${() => setImporting(false)} onImported=${imported} />`}`;
+}
+
+/**
+ * Says so if nothing can be missing, because the catalogue has no must-stock list.
+ * @param {{canChange: boolean}} props
+ */
+export function NoMustStock({ canChange }) {
+  const { value: newest } = useLoad(loadNewest, []);
+  const [isSaved, setSaved] = useState(false);
+  if (isSaved) return html`<p class="notice good" role="status">${translated("The next visits look for all our products.", "Die nächsten Besuche suchen nach allen eigenen Produkten.")}</p>`;
+  return newest?.must_stock === 0 && html`<p>${translated("The catalogue does not say what stores must stock, so no product can be missing.", "Der Katalog nennt kein Pflichtsortiment. Deshalb kann kein Produkt fehlen.")}</p>
+    ${canChange && html`<div><${StockAll} after=${newest.revision} isPrimary onSaved=${() => setSaved(true)} /></div>`}`;
 }
 
 /** @param {{newest: Revision}} props */

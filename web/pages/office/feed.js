@@ -2,10 +2,10 @@
 
 import { api, query, withPerson } from "../common/api.js";
 import { counted } from "../common/format.js";
-import { percent, translated } from "../common/language.js";
+import { translated } from "../common/language.js";
 import { html, useEffect, useState } from "../common/preact.js";
 import { Confirm, Loading, ProblemNotice, useLoad, useSettled } from "../common/ui.js";
-import { stockText, toneOf } from "../report/checks.js";
+import { StockBar, scoreText, stockText, toneOf } from "../report/checks.js";
 import { photoUrl } from "../report/photos.js";
 import { go, link } from "./address.js";
 import { Segments, TextFilter } from "./filters.js";
@@ -53,11 +53,12 @@ export function Feed({ address: { rep, store, state, day, cursor }, canChange })
     html`<li key=${visit.id} class="card stack" data-visit=${visit.id}>
       <${Summary} visit=${visit} />
       <${Photos} visit=${visit} />
-      ${canChange &&
-      html`<div class="row">
-        <button onClick=${() => setChange({ Form: Move, visit })}>${translated("Move", "Verschieben")}</button>
-        <button onClick=${() => setChange({ Form: Delete, visit })}>${translated("Delete", "Löschen")}</button>
-      </div>`}
+      <div class="row">
+        <a class="button" href=${link({ visit: visit.id })}>${translated("Open", "Öffnen")}</a>
+        ${canChange &&
+        html`<button class="plain" onClick=${() => setChange({ Form: Move, visit })}>${translated("Move", "Verschieben")}</button>
+          <button class="plain" onClick=${() => setChange({ Form: Delete, visit })}>${translated("Delete", "Löschen")}</button>`}
+      </div>
     </li>`;
   return html`<header class="head">
       <div><h1>${translated("Team visits", "Teambesuche")}</h1><p class="quiet">${translated("What the team has done, and what is still open.", "Was das Team erledigt hat und was noch offen ist.")}</p></div>
@@ -79,9 +80,9 @@ export function Feed({ address: { rep, store, state, day, cursor }, canChange })
 }
 
 /** @param {{visit: Visit}} props */
-function Summary({ visit }) {
+export function Summary({ visit }) {
   const { id, store, rep, date, state, findings, same_photos: others = [] } = visit;
-  const score = findings?.score_at_least;
+  const score = scoreText(findings);
   const links = others.map((other, at) => html`${at > 0 && ", "}<a href=${link({ visit: other })}>${translated(`visit ${other}`, `Besuch ${other}`)}</a>`);
   return html`<div class="row spread">
       <div class="name">
@@ -90,14 +91,14 @@ function Summary({ visit }) {
       </div>
       <span class="badge ${toneOf(state, findings)}">${state === "complete" && findings?.unanswered ? translated(`${findings.unanswered} to answer`, `${findings.unanswered} zu beantworten`) : state === "complete" && findings?.undone ? translated(`${findings.undone} to do`, `${findings.undone} zu erledigen`) : STATES[state]}</span>
     </div>
-    ${findings && findings.of > 0 && html`<p>${stockText(findings)}${typeof score === "number" && translated(` · score ${percent(score)}`, ` · Score ${percent(score)}`)}</p>`}
+    ${findings && findings.of > 0 && html`<p>${stockText(findings)}${score && html` · <span class="score">${translated("score", "Score")} ${score}</span>`}</p><${StockBar} stock=${findings} />`}
     ${findings?.part_of_shelf && html`<small>${translated("Only a part of the shelf. The last whole one still counts.", "Nur ein Teil des Regals. Das letzte ganze zählt weiter.")}</small>`}
     ${others.length > 0 &&
     html`<p class="notice bad">${translated(html`Same photo as in ${links}`, html`Dasselbe Foto wie in ${links}`)}</p>`}`;
 }
 
 /** @param {{visit: Visit}} props */
-function Photos({ visit }) {
+export function Photos({ visit }) {
   // An unfinished visit is a new object after each refresh.
   const { value } = useLoad(() => api("GET /v1/visits/{id}/photos", { id: visit.id }), [visit.report ?? visit]);
   const all = value?.photos ?? [];

@@ -1,8 +1,9 @@
 // Shows a figure: its value, its denominator, its change, and the link to its visits.
 
 import { count, counted, finePercent, format, percent } from "../common/format.js";
-import { translated } from "../common/language.js";
+import { range, translated } from "../common/language.js";
 import { html } from "../common/preact.js";
+import { Tally } from "../common/ui.js";
 import { encode, link } from "./address.js";
 import { FIGURES, SCENES, TASKS, UNITS } from "./words.js";
 
@@ -70,23 +71,39 @@ export function figureTitle(name, about) {
 }
 
 /**
- * "612 of 800 checks", "3 found, 17 open, of 20 checks", or "from 45 prices".
+ * How many of a figure's cases are known to be bad, known to be good, and open.
+ * @param {string} name
+ * @param {Figure} figure
+ */
+function tallyOf(name, { count: part = 0, of, open = 0 }) {
+  const good = FIGURES[name].better < 0 ? of - part : part;
+  return { bad: of - good - open, good, open };
+}
+
+/**
+ * "612 of 800 checks", "1 missing, 27 found, 32 open", or "from 45 prices".
  * @param {Props} props
  * @param {Figure} figure
  */
-function basisOf({ question, row, name }, { count: part, of, open = 0, on_word = 0 }) {
+function basisOf({ question, row, name }, figure) {
+  const { count: part, of, open = 0, on_word = 0 } = figure;
   const about = { ...question.filters, ...row.key };
   const countsStores = FIGURES[name].unit === UNITS.check && about.product !== undefined && about.store === undefined;
   const [one, several] = countsStores && question.view !== "repeated" ? UNITS.store : FIGURES[name].unit;
   const all = `${count(of)} ${of === 1 ? one : several}`;
-  if (!open && !on_word) return part === undefined ? translated(`from ${all}`, `aus ${all}`) : translated(`${count(part)} of ${all}`, `${count(part)} von ${all}`);
-  const [good, unknown] = FIGURES[name].words ?? translated(["found", "open"], ["gefunden", "offen"]);
-  const known = part === undefined ? translated(`${count(of - open)} scored`, `${count(of - open)} bewertet`) : FIGURES[name].better < 0 ? translated(`${count(part - open)} missing`, `${count(part - open)} fehlend`) : `${count(part - on_word)} ${good}`;
-  const said = translated(
-    `${count(on_word)} ${part === undefined ? "partly " : FIGURES[name].better < 0 ? "there " : ""}on the rep’s word`,
-    `${count(on_word)} ${part === undefined ? "teils ohne Foto" : FIGURES[name].better < 0 ? "ohne Foto als vorhanden" : "ohne Foto"} bestätigt`,
-  );
-  return [known, on_word && said, open && `${count(open)} ${unknown}`, translated(`of ${all}`, `von ${all}`)].filter(Boolean).join(", ");
+  if (part === undefined) {
+    const notes = [open && translated(`${count(open)} without a score`, `${count(open)} ohne Score`), on_word && translated(`${count(on_word)} partly on the rep’s word`, `${count(on_word)} teils ohne Foto bestätigt`)];
+    return [translated(`from ${all}`, `aus ${all}`), ...notes].filter(Boolean).join(", ");
+  }
+  if (!open && !on_word) return translated(`${count(part)} of ${all}`, `${count(part)} von ${all}`);
+  const [{ bad, good }, words] = [tallyOf(name, figure), wordsOf(name)];
+  const said = translated(`${count(on_word)} on the rep’s word`, `${count(on_word)} ohne Foto bestätigt`);
+  return [bad && `${count(bad)} ${words[0]}`, `${count(good - on_word)} ${words[1]}`, on_word && said, open && `${count(open)} ${words[2]}`].filter(Boolean).join(", ");
+}
+
+/** @param {string} name */
+function wordsOf(name) {
+  return FIGURES[name].words ?? translated(["missing", "found", "open"], ["fehlend", "gefunden", "offen"]);
 }
 
 /**
@@ -115,12 +132,14 @@ export function Basis(props) {
  */
 export function Value({ row, name }) {
   const figure = row.figures[name];
-  if (!figure) return html`<span class="absent">${FIGURES[name].absent}</span>`;
-  const { value, target = 0, open } = figure;
+  if (!figure || figure.open === figure.of) return html`<span class="absent">${FIGURES[name].absent}</span>`;
+  const { value, target = 0, open = 0, of } = figure;
+  const { format } = formatsOf(name, row.key.currency);
   // A share that misses its target is never rounded up to it.
   const shown = value < target ? Math.max(0, Math.min(value, target - 0.001)) : value;
-  const bound = open ? html`<small>${FIGURES[name].better < 0 ? translated("at most", "höchstens") : translated("at least", "mindestens")} </small>` : null;
-  return html`<span>${bound}<b class="value">${formatsOf(name, row.key.currency).format(shown)}</b></span>`;
+  const other = name === "score" ? (row.figures.score_at_most?.value ?? value + open / of) : value + (FIGURES[name].better * open) / of;
+  const text = Math.abs(other - value) < 0.0005 ? format(shown) : range(Math.min(value, other), Math.max(value, other), percent);
+  return html`<b class="value">${text}</b>`;
 }
 
 /**
@@ -144,13 +163,14 @@ export function Change({ question, row, name }) {
 }
 
 /**
- * What the review of a random sample says about a figure.
- * @param {{figure?: Figure, name?: string, label?: string}} props
+ * What the review of a random sample says about a figure. Only with `tellsAll` does it say that there are no answers, or too few.
+ * @param {{figure?: Figure, name?: string, label?: string, tellsAll?: boolean}} props
  */
-export function Reviewed({ figure, name = "", label = figure?.open ? (name.startsWith("out_of_stock") ? translated("Corrected: at most", "Korrigiert: höchstens") : translated("Corrected: at least", "Korrigiert: mindestens")) : translated("Corrected", "Korrigiert") }) {
+export function Reviewed({ figure, name = "", tellsAll, label = figure?.open ? (name.startsWith("out_of_stock") ? translated("Corrected: at most", "Korrigiert: höchstens") : translated("Corrected: at least", "Korrigiert: mindestens")) : translated("Corrected", "Korrigiert") }) {
   if (!figure?.review) return null;
   const { status, answers, unclear, value, low, high, coverage = 1 } = figure.review;
-  if (status === "unchecked") return html`<small class="reviewed" title=${translated("No review has corrected this figure for mistakes of recognition", "Keine Stichprobe hat diese Kennzahl um Fehler der Erkennung korrigiert")}>${translated("Not reviewed", "Ohne Stichprobe")}</small>`;
+  if (value === undefined && !tellsAll) return null;
+  if (status === "unchecked") return html`<small class="reviewed">${translated("Not reviewed", "Ohne Stichprobe")}</small>`;
   const notes = [translated(counted(answers, "answer"), counted(answers, "Antwort", "Antworten")), unclear && translated(`${count(unclear)} “cannot tell”`, `${count(unclear)} „nicht erkennbar“`), coverage < COVERAGE_FULL && translated(`covers about ${percent(coverage)} of the period`, `deckt etwa ${percent(coverage)} des Zeitraums ab`)];
   return html`<small class="reviewed">
     <span>${value === undefined ? translated("Too few answers", "Zu wenige Antworten") : html`${label} <b>${finePercent(value)}</b> <span title=${translated("90% interval", "90-%-Intervall")}>${translated(`(${finePercent(low)} to ${finePercent(high)})`, `(${finePercent(low)} bis ${finePercent(high)})`)}</span>`}</span>
@@ -165,7 +185,12 @@ export function Reviewed({ figure, name = "", label = figure?.open ? (name.start
 export function Headline(props) {
   const figure = props.row.figures[props.name];
   const unchecked = props.name === "checked" && figure ? figure.of - (figure.count ?? 0) : 0;
-  return html`<p class="headline"><${Value} ...${props} /> <${Change} ...${props} /></p>
+  // With open cases, what is known comes first.
+  const tally = figure?.open && figure.count !== undefined ? tallyOf(props.name, figure) : undefined;
+  const [bad, good] = wordsOf(props.name);
+  const known = tally && (FIGURES[props.name].better < 0 ? `${count(tally.bad)} ${bad}` : `${count(tally.good)} ${good}`);
+  return html`<p class="headline">${known && figure?.open !== figure?.of ? html`<b class="value">${known}</b><span class="span"><${Value} ...${props} /></span>` : html`<${Value} ...${props} />`} <${Change} ...${props} /></p>
+    ${tally && html`<${Tally} ...${tally} />`}
     <p class="footing">
       <${Basis} ...${props} />
       ${figure?.target !== undefined && html`<small>${translated(`target ${finePercent(figure.target)}`, `Ziel ${finePercent(figure.target)}`)}</small>`}

@@ -84,7 +84,7 @@ export function forgetAnswers() {
  */
 function withBounds(answer) {
   const ending = /_at_(least|most)$/;
-  for (const bound of answer.figures.filter((name) => ending.test(name))) {
+  for (const bound of answer.figures.filter((name) => ending.test(name) && name !== "score_at_most")) {
     for (const { figures } of [...answer.rows, ...answer.changes]) {
       const [plain, shown] = [bound.replace(ending, ""), figures[bound]];
       // What is open is no change. The plain figure compares only what both periods have checked.

@@ -3,7 +3,7 @@
 import { start } from "../common/frame.js";
 import { translated } from "../common/language.js";
 import { html, useEffect } from "../common/preact.js";
-import { Loading, ProblemNotice, useHash, useLoad } from "../common/ui.js";
+import { HowCounted, Loading, ProblemNotice, useHash, useLoad } from "../common/ui.js";
 import { encode, only } from "./address.js";
 import { Catalogue } from "./catalogue.js";
 import { Corrections } from "./corrections.js";
@@ -12,8 +12,9 @@ import { Filters, PeriodPicker } from "./filters.js";
 import { ask } from "./insight.js";
 import { Overview } from "./overview.js";
 import { Packs } from "./packs.js";
-import { firstDay, isDay, periodName } from "./periods.js";
+import { firstDay, isDay } from "./periods.js";
 import { Review } from "./review.js";
+import { StoreCard } from "./stores.js";
 import { Unvisited } from "./unvisited.js";
 import { View } from "./view.js";
 import { Visit, Visits } from "./visits.js";
@@ -25,7 +26,7 @@ import { COMMON, VIEWS, filtersOf } from "./words.js";
 
 /** @type {Record<string, string>} */
 const MENU = {
-  overview: translated("What changed", "Veränderungen"),
+  overview: translated("Overview", "Überblick"),
   ...Object.fromEntries(Object.entries(VIEWS).map(([name, { title }]) => [name, title])),
   review: translated("Review", "Stichprobe"),
   feed: translated("Team visits", "Teambesuche"),
@@ -83,12 +84,13 @@ async function newestOf(period) {
 
 /**
  * The overview or a view, below its period and filters.
- * @param {{view: string, address: Values}} props
+ * @param {{view: string, address: Values, canChange: boolean}} props
  */
-function Figures({ view, address }) {
-  const { value, problem } = useLoad(() => newestOf(address.period === "week" ? "week" : "month"), [address.period === "week"]);
+function Figures({ view, address, canChange }) {
   const isOverview = view === "overview";
-  const title = isOverview ? translated("What changed most", "Was sich am meisten verändert hat") : VIEWS[view].title;
+  const asked = address.period === "week" || (isOverview && !address.period) ? "week" : "month";
+  const { value, problem } = useLoad(() => newestOf(asked), [asked]);
+  const title = MENU[view];
   if (!value) {
     return html`<header class="head"><h1>${title}</h1></header>
       ${problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="24rem" />`}`;
@@ -97,15 +99,33 @@ function Figures({ view, address }) {
   const to = address.at && isDay(address.at) ? firstDay(period, address.at) : newest;
   const question = { view: isOverview ? "distribution" : view, period, from: to, to, filters: only(address, filtersOf(view)) };
   const isRunning = to === firstDay(period, new Date().toISOString());
-  const [now, before] = [periodName(period, to), periodName(period, firstDay(period, to, -1))];
-  const comparison = translated(`${now}${isRunning ? " so far" : ""}, against ${before}, in the same stores`, `${now}${isRunning ? " bis heute" : ""} gegenüber ${before}, in denselben Märkten`);
+  const heading = isOverview && isRunning ? (period === "week" ? translated("This week", "Diese Woche") : translated("This month", "Dieser Monat")) : title;
   return html`<header class="head">
-      <div><h1>${title}</h1><p class="quiet">${isOverview ? comparison : VIEWS[view].question}</p></div>
+      <div>
+        <div class="row"><h1>${heading}</h1><${Method} views=${isOverview ? ["availability", "distribution", "share", "execution"] : [view]} period=${period} /></div>
+        ${!isOverview && html`<p class="quiet">${VIEWS[view].question}</p>`}
+      </div>
       <${PeriodPicker} question=${question} newest=${newest} />
     </header>
     <${Filters} question=${question} />
     <${ProblemNotice} problem=${problem} />
-    ${isOverview ? html`<${Overview} question=${question} />` : html`<${View} key=${view} question=${question} address=${address} />`}`;
+    ${address.store && html`<${StoreCard} number=${address.store} canChange=${canChange} />`}
+    <${isOverview ? Overview : View} key=${view} question=${question} address=${address} canChange=${canChange} />`;
+}
+
+/** @param {{views: string[], period: Period}} props */
+function Method({ views, period }) {
+  return html`<${HowCounted}>
+    ${views.map((view) => html`<p><b>${VIEWS[view].title}.</b> ${VIEWS[view].method}</p>`)}
+    <p>${translated(
+      `Changes are against the ${period} before, and count only what both have measured in the same store; “pts” are percentage points.`,
+      `Veränderungen gelten gegenüber ${period === "week" ? "der Vorwoche" : "dem Vormonat"} und zählen nur, was beide Male im selben Markt gemessen wurde; „Pp.“ sind Prozentpunkte.`,
+    )}</p>
+    <p>${translated(
+      html`Recognition makes mistakes. A figure allows for them only where it says “Corrected”, which needs 20 answers in the <a href="#view=review">review</a>.`,
+      html`Die Erkennung macht Fehler. Eine Kennzahl berücksichtigt sie nur, wo „Korrigiert“ steht. Dafür braucht die <a href="#view=review">Stichprobe</a> 20 Antworten.`,
+    )}</p>
+  <//>`;
 }
 
 start(Office);

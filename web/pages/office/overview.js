@@ -1,12 +1,13 @@
-// The first page: what changed most in all views, and how their main figures run.
+// The first page: the main figures of one week, what is missing, the newest shelves, and what changed most.
 
-import { count, counted } from "../common/format.js";
+import { count } from "../common/format.js";
 import { translated } from "../common/language.js";
 import { html, useEffect } from "../common/preact.js";
 import { Icon, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { link } from "./address.js";
 import { Change, Headline, InventedNotice, Value, figureTitle, formatsOf, titleOf, visitsOf, weightOf } from "./figures.js";
 import { ask } from "./insight.js";
+import { Missing, Shelves, VisitCount, useVisits } from "./latest.js";
 import { firstDay, periodName } from "./periods.js";
 import { Trend, overTime } from "./trend.js";
 import { FIGURES, VIEWS } from "./words.js";
@@ -57,10 +58,11 @@ async function compare(loaded) {
   return { loaded, changes: all.slice(0, CHANGES_MAX), totals };
 }
 
-/** @param {{question: Question}} props */
-export function Overview({ question: asked }) {
+/** @param {{question: Question, canChange: boolean}} props */
+export function Overview({ question: asked, canChange }) {
   const { value, problem, isLoading } = useLoad(() => load(asked), [JSON.stringify(asked)]);
   const later = useLoad(async () => value && compare(value), [value]);
+  const page = useVisits(asked);
   useEffect(() => () => value?.shown.abort(), [value]);
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="18rem" /><${Loading} height="14rem" />`;
   const { question, totals } = value;
@@ -77,39 +79,36 @@ export function Overview({ question: asked }) {
         html`Figures appear here soon after a rep has finished a visit. Reports compare its photos with the <a href="#view=catalogue">catalogue</a>.`,
         html`Kennzahlen erscheinen hier kurz nach dem Abschluss eines Besuchs. Berichte vergleichen seine Fotos mit dem <a href="#view=catalogue">Katalog</a>.`,
       )}</p>
-    </div>`;
+    </div>
+    ${page && html`<${Shelves} visits=${page.visits} />`}`;
   }
   const before = periodName(period, firstDay(period, to, -1));
   const canCompare = totals.some(({ question, figures }) => compared?.totals[question.view]?.figures[figures[0]]?.same_stores);
-  const calm = canCompare
-    ? translated(
-      `Nothing has changed against ${before} in the same stores, apart from what is still open.`,
-      `Gegenüber ${before} hat sich in denselben Märkten nichts verändert, abgesehen von dem, was noch offen ist.`,
-    )
-    : translated(
-      `A comparison needs visits to the same shelves in both ${before} and ${periodName(period, to)}.`,
-      `Ein Vergleich braucht Besuche an denselben Regalen in beiden Zeiträumen: ${before} und ${periodName(period, to)}.`,
-    );
+  const calm = translated(
+    `Nothing has changed against ${before} in the same stores, apart from what is still open.`,
+    `Gegenüber ${before} hat sich in denselben Märkten nichts verändert, abgesehen von dem, was noch offen ist.`,
+  );
   return html`<div class="results" aria-busy=${isLoading}>
     <${ProblemNotice} problem=${problem ?? later.problem} />
     <${InventedNotice} answers=${totals} />
-    ${!compared && !later.problem && html`<${Loading} height="18rem" />`}
-    ${compared?.changes.length
-      ? html`<ol class="movers" aria-label=${translated("Largest changes", "Größte Veränderungen")}>${compared.changes.map((change) => html`<${Mover} ...${change} />`)}</ol>`
-      : compared && html`<p class="card empty">${calm}</p>`}
-    <h2 class="part">${translated("All together", "Insgesamt")}</h2>
+    ${page && html`<${VisitCount} page=${page} />`}
     <div class="totals">
       ${totals.map(({ question, rows, figures: [name] }) => {
         const row = rows.find((one) => one.period === to) ?? { key: {}, figures: {} };
-        const doubt = rows.find((one) => one === row)?.figures.doubtful?.count ?? 0;
         return html`<section class="card tile" data-figure=${name}>
-          <h3><a href=${link({ view: question.view })}>${figureTitle(name, question.filters)}<${Icon} name="next" /></a></h3>
+          <h3><a href=${link({ view: question.view, period })}>${figureTitle(name, question.filters)}<${Icon} name="next" /></a></h3>
           <${Headline} question=${question} row=${compared?.totals[question.view] ?? row} name=${name} />
-          ${doubt > 0 && html`<p><span class="badge warn">${translated(`${counted(doubt, "facing")} in doubt`, `${counted(doubt, "Facing")} fraglich`)}</span></p>`}
           ${rows.some((one) => one !== row && one.figures[name]) && html`<${Trend} question=${question} rows=${rows} name=${name} />`}
         </section>`;
       })}
     </div>
+    <${Missing} question=${question} canChange=${canChange} />
+    ${page && html`<${Shelves} visits=${page.visits} />`}
+    ${!compared && !later.problem && html`<${Loading} height="6rem" />`}
+    ${(canCompare || Boolean(compared?.changes.length)) && html`<h2 class="part">${translated(`What changed against ${before}`, `Veränderungen gegenüber ${before}`)}</h2>`}
+    ${compared?.changes.length
+      ? html`<ol class="movers" aria-label=${translated("Largest changes", "Größte Veränderungen")}>${compared.changes.map((change) => html`<${Mover} ...${change} />`)}</ol>`
+      : canCompare && html`<p class="quiet">${calm}</p>`}
   </div>`;
 }
 
@@ -123,7 +122,7 @@ function Mover({ by, ...props }) {
   const before = formatsOf(name, row.key.currency).format(compared.before);
   return html`<li class="card tile">
     <p class="row spread"><small>${FIGURES[name].title}</small><${Change} ...${props} /></p>
-    <h2><a href=${link({ view: question.view, ...row.key })}><bdi>${titleOf(row, by)}</bdi><${Icon} name="next" /></a></h2>
+    <h2><a href=${link({ view: question.view, period: question.period, ...row.key })}><bdi>${titleOf(row, by)}</bdi><${Icon} name="next" /></a></h2>
     <p class="headline">
       <span class="before"><span class="for-readers">${translated("From ", "Von ")}</span>${before}<span aria-hidden="true"> →</span><span class="for-readers">${translated(" to", " auf")}</span></span>
       <${Value} name=${name} row=${{ ...row, figures: { [name]: compared } }} />

@@ -65,7 +65,7 @@ function Accuracy({ question }) {
   if (!rows.length && !groups[0].rows.length) return html`<p class="card empty">${translated(`Recognition is unchecked in ${periodName(question.period, question.to)}.`, `Im Zeitraum ${periodName(question.period, question.to)} ist die Erkennung ungeprüft.`)}</p>`;
   return html`<div class="results accuracy">
     <div class="tiles">
-      ${TITLES.slice(0, 4).map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} figure=${rows[0]?.figures[name]} label="" /></section>`)}
+      ${TITLES.slice(0, 4).map(([name, title]) => html`<section class="card tile" data-figure=${name}><h2>${title}</h2><${Reviewed} tellsAll figure=${rows[0]?.figures[name]} label="" /></section>`)}
     </div>
     ${groups.map((answer) => html`<${Slices} question=${question} answer=${answer} />`)}
     ${mistakes.length > 0 && html`<h2 class="part">${translated("Most often mistaken", "Am häufigsten falsch erkannt")}</h2>`}
@@ -101,7 +101,7 @@ function Slices({ question, answer }) {
   const { rows, by: [by] } = answer;
   /** @type {Column<Row>[]} */
   const columns = [{ title: DIMENSIONS[by], sort: by, cell: (row) => html`<${Name} row=${row} dimension=${by} />` }];
-  for (const [name, title] of TITLES.filter(([name]) => name !== "accuracy")) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} figure=${row.figures[name]} label="" />` });
+  for (const [name, title] of TITLES.filter(([name]) => name !== "accuracy")) columns.push({ title, isNumber: true, cell: (row) => html`<${Reviewed} tellsAll figure=${row.figures[name]} label="" />` });
   return html`<section class="card"><div class="stack">
     <div class="row spread"><h2>${translated(`By ${by}`, `Nach ${DIMENSIONS[by]}`)}</h2><${Download} question=${question} more=${{ by }} /></div>
     <${CutNotice} answer=${answer} />

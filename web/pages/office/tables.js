@@ -44,13 +44,11 @@ export async function pageOf(all, { search, sort, descending, offset, limit }) {
  * @returns {Column<Row>}
  */
 export function figureColumn(question, name, title, hasBar) {
-  // The headline says "Not reviewed" once. On each row it would say nothing.
-  const isReviewed = (/** @type {Row} */ row) => row.figures[name]?.review?.status !== "unchecked";
   /** @param {Row} row */
   const cell = (row) =>
     html`<div class="measure" data-figure=${name}>
       ${hasBar && !FIGURES[name].isPrice && html`<${Bar} figure=${row.figures[name]} name=${name} />`}
-      <div><${Value} row=${row} name=${name} /><${Basis} question=${question} row=${row} name=${name} />${isReviewed(row) && html`<${Reviewed} figure=${row.figures[name]} />`}</div>
+      <div><${Value} row=${row} name=${name} /><${Basis} question=${question} row=${row} name=${name} /><${Reviewed} figure=${row.figures[name]} name=${name} /></div>
     </div>`;
   return { title, sort: name, isNumber: true, cell };
 }

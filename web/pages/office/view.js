@@ -4,6 +4,7 @@ import { translated } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { go } from "./address.js";
+import { NoMustStock } from "./catalogue.js";
 import { Headline, InventedNotice, figureTitle } from "./figures.js";
 import { Segments } from "./filters.js";
 import { ask } from "./insight.js";
@@ -52,15 +53,15 @@ async function load(asked, by) {
   return { question, more, currencies, totals: { ...totals, rows }, groups, ours };
 }
 
-/** @param {{question: Question, address: Values}} props */
-export function View({ question: asked, address }) {
+/** @param {{question: Question, address: Values, canChange: boolean}} props */
+export function View({ question: asked, address, canChange }) {
   const by = groupingOf(asked, address.by);
   const { value, problem, isLoading } = useLoad(() => load(asked, by), [JSON.stringify([asked, by])]);
   if (!value) return problem ? html`<${ProblemNotice} problem=${problem} />` : html`<${Loading} height="6.5rem" /><${Loading} height="20rem" />`;
 
   // While the next answer loads, all that is shown still belongs to the last question.
   const { question, more, currencies, totals, groups, ours } = value;
-  const { method, list } = VIEWS[question.view];
+  const { list } = VIEWS[question.view];
   const row = totals.rows.find(({ period }) => period === question.to);
   const name = totals.figures.find((one) => one === address.figure) ?? totals.figures[0];
   const grouped = groups.figures.includes(name) ? name : groups.figures[0];
@@ -86,7 +87,7 @@ export function View({ question: asked, address }) {
               </section>`,
           )}
         </div>`
-      : html`<p class="card empty">${nothing}</p>`}
+      : html`<div class="card empty stack"><p>${nothing}</p>${question.view === "availability" && html`<${NoMustStock} canChange=${canChange} />`}</div>`}
     ${totals.rows.some((one) => one !== row) &&
     html`<div class="charts">
       <section class="card">
@@ -115,10 +116,6 @@ export function View({ question: asked, address }) {
         <${Groups} question=${question} answer=${groups} ours=${ours} label=${translated("rows", "Zeilen")} empty=${nothing} />
       </section>
       ${list && html`<${FurtherList} key=${JSON.stringify(question)} question=${question} list=${list} />`}`}
-    <p class="quiet method">${method} ${translated(
-      `Changes are against the ${question.period} before, and count only what both have measured in the same store; “pts” are percentage points.`,
-      `Veränderungen gelten gegenüber ${question.period === "week" ? "der Vorwoche" : "dem Vormonat"} und zählen nur, was beide Male im selben Markt gemessen wurde; „Pp.“ sind Prozentpunkte.`,
-    )}</p>
   </div>`;
 }
 

@@ -31,6 +31,8 @@ export const TASKS = {
   "more-facings": translated("Add facings", "Facings ergänzen"),
   move: translated("Move", "Umplatzieren"),
   "correct-price": translated("Correct the price", "Preis korrigieren"),
+  gap: translated("Fill a gap", "Lücke füllen"),
+  "win-space": translated("Win a competitor’s space", "Platz des Wettbewerbs gewinnen"),
 };
 
 /**
@@ -62,8 +64,8 @@ export const VIEWS = {
     title: "Distribution",
     question: translated("In what share of the stores is each of our products?", "In wie viel Prozent der Märkte steht jedes unserer Produkte?"),
     method: translated(
-      "A check is one product in one store. Each store counts once, by its latest visit that looked for the product. An open check counts as not found.",
-      "Eine Prüfung ist ein Produkt in einem Markt. Jeder Markt zählt einmal, mit dem letzten Besuch, bei dem das Produkt gesucht wurde. Eine offene Prüfung zählt als nicht gefunden.",
+      "A check is one product in one store. Each store counts once, by its latest visit that looked for the product. A range runs from “no open check finds it” to “each one does”.",
+      "Eine Prüfung ist ein Produkt in einem Markt. Jeder Markt zählt einmal, mit dem letzten Besuch, bei dem das Produkt gesucht wurde. Eine Spanne reicht von „keine offene Prüfung findet es“ bis „jede findet es“.",
     ),
     by: ["product", "chain", "store"],
     sort: "lowest",
@@ -84,9 +86,9 @@ export const VIEWS = {
     question: translated("How much of what stores must stock is on the shelf?", "Wie viel vom Pflichtsortiment steht im Regal?"),
     method: translated(
       "A check is one must-stock product in one store, at its latest visit that looked for it. " +
-        "It is open if a question has no answer, or if no photo showed its place. An open check never counts as on the shelf.",
+        "It is open if a question has no answer, or if no photo showed its place. A range runs from “all that is open is missing” to “all of it is there”.",
       "Eine Prüfung ist ein Pflichtprodukt in einem Markt, beim letzten Besuch, bei dem es gesucht wurde. " +
-        "Sie ist offen, wenn eine Frage unbeantwortet ist oder kein Foto seinen Platz zeigte. Eine offene Prüfung zählt nie als im Regal.",
+        "Sie ist offen, wenn eine Frage unbeantwortet ist oder kein Foto seinen Platz zeigte. Eine Spanne reicht von „alles Offene fehlt“ bis „alles Offene ist da“.",
     ),
     by: ["product", "region", "store"],
     sort: "lowest",
@@ -136,9 +138,9 @@ export const VIEWS = {
     question: translated("How well do stores follow the plan, and what did reps do?", "Wie gut halten die Märkte den Plan ein, und was hat der Außendienst getan?"),
     method: translated(
       "Score, planogram and displays count each store once, by its latest visit that measured them. " +
-        "A store without a score is open, and counts as 0 until its questions are answered. Actions count at every visit.",
+        "The score is a range, which only what is open widens. Actions and gaps count at every visit.",
       "Bei Score, Planogramm und Displays zählt jeder Markt einmal, mit dem letzten Besuch, bei dem sie gemessen wurden. " +
-        "Ein Markt ohne Score ist offen und zählt als 0, bis seine Fragen beantwortet sind. Aufgaben zählen bei jedem Besuch.",
+        "Der Score ist eine Spanne, die nur durch Offenes breiter wird. Aufgaben und Lücken zählen bei jedem Besuch.",
     ),
     by: ["region", "chain", "store"],
     sort: "lowest",
@@ -187,7 +189,7 @@ export function filtersOf(view) {
  * @property {string[]} unit What its denominator counts: one, and several.
  * @property {string} absent Stands where it was not measured.
  * @property {number} better 1 if more is good, -1 if less is, 0 if neither.
- * @property {string[]} [words] What it calls the good ones and the open ones.
+ * @property {string[]} [words] What it calls the bad ones, the good ones and the open ones.
  * @property {boolean} [isPrice]
  */
 
@@ -213,7 +215,7 @@ const PRICES = { unit: UNITS.price, absent: translated("Not checked", "Nicht gep
 
 /** @type {Record<string, Meaning>} */
 export const FIGURES = {
-  distribution: { title: "Distribution", ...CHECKS, better: 1 },
+  distribution: { title: "Distribution", ...CHECKS, better: 1, words: translated(["not found", "found", "open"], ["nicht gefunden", "gefunden", "offen"]) },
   must_stock: { title: translated("Where it must be stocked", "Im Pflichtsortiment"), ...CHECKS, absent: translated("No must-stock check", "Kein Pflichtprodukt geprüft"), better: 1 },
   availability: { title: translated("On the shelf", "Im Regal"), ...CHECKS, better: 1 },
   out_of_stock: { title: translated("Out of stock", "Ausverkauft"), ...CHECKS, better: -1 },
@@ -221,17 +223,17 @@ export const FIGURES = {
   share: { title: translated("Share of shelf", "Regalanteil"), unit: UNITS.facing, absent: translated("Not checked", "Nicht geprüft"), better: 1 },
   targets_met: { title: translated("Targets reached", "Ziele erreicht"), unit: UNITS.target, absent: translated("No target", "Kein Ziel"), better: 1 },
   doubtful: { title: translated("In doubt", "Fraglich"), unit: UNITS.facing, absent: translated("Not known", "Unbekannt"), better: -1 },
-  presence: { title: "Distribution", unit: UNITS.shelf, absent: translated("Not checked", "Nicht geprüft"), better: 1 },
+  presence: { title: translated("Shelves that have it", "Regale, in denen es steht"), unit: UNITS.shelf, absent: translated("Not checked", "Nicht geprüft"), better: 1 },
   display_share: { title: translated("Share of all seen", "Anteil an allen gesehenen"), unit: UNITS.display, absent: translated("None seen", "Keine gesehen"), better: 0 },
   median: { title: translated("Median price", "Medianpreis"), ...PRICES },
   lowest: { title: translated("Lowest price", "Niedrigster Preis"), ...PRICES },
   highest: { title: translated("Highest price", "Höchster Preis"), ...PRICES },
-  compliance: { title: translated("Priced as agreed", "Preis wie vereinbart"), unit: PRICES.unit, absent: translated("No agreed price", "Kein Preis vereinbart"), better: 1, words: translated(["right", "unread"], ["richtig", "nicht gelesen"]) },
+  compliance: { title: translated("Priced as agreed", "Preis wie vereinbart"), unit: PRICES.unit, absent: translated("No agreed price", "Kein Preis vereinbart"), better: 1, words: translated(["wrong", "right", "unread"], ["falsch", "richtig", "nicht gelesen"]) },
   score: { title: translated("Perfect-store score", "Perfect-Store-Score"), unit: UNITS.store, absent: translated("Not checked", "Nicht geprüft"), better: 1 },
-  planogram: { title: translated("Placed as planned", "Platziert wie geplant"), unit: UNITS.facing, absent: translated("Not checked", "Nicht geprüft"), better: 1 },
+  planogram: { title: translated("Placed as planned", "Platziert wie geplant"), unit: UNITS.facing, absent: translated("Not checked", "Nicht geprüft"), better: 1, words: translated(["misplaced", "in place", "open"], ["falsch platziert", "am Platz", "offen"]) },
   displays: { title: translated("Displays found", "Displays gefunden"), unit: UNITS.display, absent: translated("None agreed", "Keine vereinbart"), better: 1 },
   done: { title: translated("Actions done", "Aufgaben erledigt"), ...ACTIONS, better: 1 },
-  not_possible: { title: translated("Not possible", "Geht nicht"), ...ACTIONS, better: -1 },
+  not_possible: { title: translated("Out of stock, or not possible", "Ausverkauft, oder geht nicht"), ...ACTIONS, better: -1 },
   wrong: { title: translated("Not true", "Stimmt nicht"), ...ACTIONS, better: -1 },
 };
 

@@ -3,7 +3,7 @@
 import { api } from "../common/api.js";
 import { language } from "../common/language.js";
 import { html, render, useEffect } from "../common/preact.js";
-import { openSession, regainAccess, useAccess } from "../common/session.js";
+import { openSession, regainAccess, toSignIn, useAccess } from "../common/session.js";
 import { keep, kept } from "../common/storage.js";
 import { Loading, useHash, useLoad } from "../common/ui.js";
 import { downloadImage, forgetImages, images } from "../report/photos.js";
@@ -39,7 +39,7 @@ function App() {
     const timer = access === "ended" ? setInterval(regainAccess, 10_000) : undefined;
     return () => clearInterval(timer);
   }, [access]);
-  if (problem?.status === 401) location.replace("/signin");
+  if (problem?.status === 401) toSignIn();
   // This tab stays, because it may hold photos that the phone could not store.
   if (access === "left") {
     return html`<main class="stack advice">

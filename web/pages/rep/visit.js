@@ -143,9 +143,10 @@ export function Visit({ id }) {
         <button disabled=${!photos.length || storing > 0} onClick=${photos.some(isBad) ? () => setDialog("bad") : finish}>
           <${Icon} name="check" />${texts.done}
         </button>`;
+  const scenePicker = html`<${ScenePicker} scene=${scene} onChoose=${setScene} />`;
   const { store, date } = state?.visit ?? opening?.json ?? {};
   return html`<${Screen} title=${report?.store.name || state?.visit.store_name || (store ? storeName(store) : texts.visit)} subtitle=${date && longDate(date)}
-    problem=${problem ?? loaded.problem} options=${html`<${ScenePicker} scene=${scene} onChoose=${setScene} />`} buttons=${buttons}>
+    problem=${problem ?? loaded.problem} options=${!isDone && scenePicker} buttons=${buttons}>
     ${failures.map((failure) => html`<p class="notice bad" role="alert">${failure}</p>`)}
     ${!report && state?.visit.unknown_store && html`<p class="notice warn">${texts.unknownStore}</p>`}
     ${!isDone && state?.visit.state === "partial" && html`<p class="notice warn">${texts.leftOpen}</p>`}
@@ -159,6 +160,7 @@ export function Visit({ id }) {
         : !problem && html`<${Loading} label=${texts.loading} height="12rem" />`}
     ${state && progress && !report && html`<${ReportView} isProgress report=${progress} verdicts=${verdicts} onAnswer=${answer} addButton=${addButton} />`}
     ${!isDone && !isGone && !storing && (state?.visit.state !== "partial" || !photos.length) && html`<button class="plain" onClick=${cancel}>${texts.cancelVisit}</button>`}
+    ${isDone && !isGone && html`<div class="stack"><small>${texts.furtherPhotos}</small>${scenePicker}</div>`}
     ${dialog === "share" && html`<${Share} visit=${id} onClose=${() => setDialog("")} />`}
     ${dialog === "bad" &&
     html`<${Dialog} title=${texts.badPhotos} closeLabel=${texts.close} onClose=${() => setDialog("")}>

@@ -2,11 +2,11 @@
 
 import { apiAll, path } from "../common/api.js";
 import { CompanyHint } from "../common/company.js";
-import { longDate, percent, switchLanguage } from "../common/language.js";
+import { longDate, switchLanguage } from "../common/language.js";
 import { html } from "../common/preact.js";
 import { signOut } from "../common/session.js";
 import { Icon, Loading } from "../common/ui.js";
-import { stockText, toneOf } from "../report/checks.js";
+import { StockBar, scoreText, stockText, toneOf } from "../report/checks.js";
 import { useCopy } from "./copies.js";
 import { useChanges } from "./outbox.js";
 import { Screen } from "./screen.js";
@@ -31,16 +31,16 @@ export function Visits({ session }) {
 
   const row = (/** @type {Visit} */ { id, store, store_name, date, state, findings }) => {
     const shown = waiting.some((change) => change.visit === id) ? "unsent" : state;
-    const { unanswered, undone, score_at_least: score } = (shown === "complete" && findings) || {};
+    const { unanswered, undone } = (shown === "complete" && findings) || {};
+    const score = shown === "complete" && scoreText(findings);
     return html`<li key=${id}>
-      <a class="card row spread" href=${path`#visit=${id}`}>
-        <span class="name">
-          <b><bdi>${store_name || storeName(store ?? "")}</bdi></b><small>${longDate(date)}</small>
-          ${findings && findings.of > 0 && html`<small>${stockText(findings)}</small>`}
+      <a class="card stack visit" href=${path`#visit=${id}`}>
+        <span class="row spread">
+          <span class="name"><b><bdi>${store_name || storeName(store ?? "")}</bdi></b><small>${longDate(date)}</small></span>
+          <span class="badge ${toneOf(shown, findings)}">${unanswered ? texts.unanswered(unanswered) : undone ? texts.undone(undone) : texts.visitState[shown]}</span>
         </span>
-        <span class="badge ${toneOf(shown, findings)}">
-          ${unanswered ? texts.unanswered(unanswered) : undone ? texts.undone(undone) : texts.visitState[shown]}${typeof score === "number" && ` · ${percent(score)}`}
-        </span>
+        ${findings && findings.of > 0 && html`<${StockBar} stock=${findings} /><small class="row spread"><span>${stockText(findings)}</span><b>${score}</b></small>`}
+        ${score && !findings?.of && html`<small><b>${score}</b></small>`}
       </a>
     </li>`;
   };

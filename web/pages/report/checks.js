@@ -1,7 +1,8 @@
 // The parts of a report that ask nothing of the rep: figures, shares, displays, and what was not checked.
 
-import { finePercent, percent } from "../common/language.js";
+import { finePercent, percent, range } from "../common/language.js";
 import { html } from "../common/preact.js";
+import { HowCounted, Tally } from "../common/ui.js";
 import { foundInDoubt } from "./packs.js";
 import { Picture, Place } from "./photos.js";
 import { texts } from "./texts.js";
@@ -9,13 +10,35 @@ import { texts } from "./texts.js";
 /** @import { Bound, Findings, Report, Stock } from "./types.js" */
 
 /**
- * "3 found, 17 open, of 20"
+ * "1 missing, 27 found, 32 open"
  * @param {Stock} stock
  */
-export function stockText({ found, on_word = 0, missing, open, of }) {
+export function stockText({ found, on_word = 0, missing, open }) {
   const words = texts.stock;
-  const parts = [`${found - on_word} ${words.found}`, on_word && `${on_word} ${words.onWord}`, missing && `${missing} ${words.missing}`, open && `${open} ${words.open}`, `${words.of} ${of}`];
+  const parts = [missing && `${missing} ${words.missing}`, `${found - on_word} ${words.found}`, on_word && `${on_word} ${words.onWord}`, open && `${open} ${words.open}`];
   return parts.filter(Boolean).join(", ");
+}
+
+/**
+ * How much of a list of tasks is left.
+ * @param {{open: number}} props
+ */
+export function Progress({ open }) {
+  return html`<span class="badge ${open ? "warn" : "good"}">${open ? texts.toAnswer(open) : texts.allAnswered}</span>`;
+}
+
+/** @param {{stock: Stock}} props */
+export function StockBar({ stock }) {
+  return html`<${Tally} bad=${stock.missing} good=${stock.found} open=${stock.open} />`;
+}
+
+/**
+ * A visit's score in a list; empty if it has none.
+ * @param {Findings | null} [findings]
+ */
+export function scoreText(findings) {
+  const least = findings?.score_at_least;
+  return typeof least === "number" ? range(least, findings?.score_at_most ?? least) : "";
 }
 
 /**
@@ -47,38 +70,63 @@ function boundText({ count, of, open, on_word }, openWord = texts.stock.open) {
   return [texts.of(count, of), on_word && `${on_word} ${texts.stock.onWord}`, open && `${open} ${openWord}`].filter(Boolean).join(", ");
 }
 
-/** @param {{report: Report}} props */
-export function Figures({ report }) {
-  const { figures } = report;
-  const stock = stockOf(report);
-  const doubtful = foundInDoubt(report);
-  const bound = stock.open ? texts.atLeast : "";
-  // The score of an earlier version leaves out what is open.
-  const score = figures.perfect_store_at_least ?? (stock.open ? null : figures.perfect_store);
-  const measured = Object.entries(texts.figure).flatMap(([key, label]) => {
+/**
+ * Its label, value and counts, for each figure but the stock.
+ * @param {Report} report
+ */
+function figuresOf(report) {
+  const { figures, assortment = [], shares } = report;
+  const all = Object.entries(texts.figure).flatMap(([key, label]) => {
     const name = /** @type {keyof Api.Schemas["ReportBounds"]} */ (key);
     /** @type {Bound | null | undefined} */
     const part = figures.bounds?.[name] ?? figures[name];
     const openWord = name === "price_compliance" ? texts.unread : undefined;
-    return part ? [[label, percent(part.count / part.of), boundText(part, openWord), part.open ? texts.atLeast : ""]] : [];
+    return part ? [[label, range(part.count / part.of, (part.count + (part.open ?? 0)) / part.of), boundText(part, openWord)]] : [];
   });
-  if (stock.of) measured.unshift([texts.onShelf, percent(stock.found / stock.of), stockText(stock), bound]);
-  if (score !== null) {
-    const onPhotos = figures.perfect_store_on_photos ?? score;
-    const isOpen = measured.some(([, , , limit]) => limit);
-    measured.unshift([texts.score, percent(score), onPhotos < score ? texts.onPhotos(percent(onPhotos)) : "", isOpen ? texts.atLeast : ""]);
-  }
-  if (!measured.length) return null;
-  return html`<section class="stack">
-    <h2>${texts.figures}</h2>
+  const ours = new Set(assortment.filter(({ own }) => own).map(({ brand }) => brand));
+  const facings = (/** @type {Report["shares"]} */ some) => some.reduce((sum, share) => sum + share.facings.count, 0);
+  const counted = shares.filter(({ kind }) => kind !== "manufacturer");
+  const [own, whole] = [facings(counted.filter(({ kind, name }) => kind === "brand" && ours.has(name))), facings(counted)];
+  if (ours.size && whole) all.unshift([texts.ourShare, percent(own / whole), texts.of(own, whole)]);
+  // The score of an earlier version leaves out what is open.
+  const least = figures.perfect_store_at_least ?? (stockOf(report).open ? null : figures.perfect_store);
+  if (least === null) return all;
+  const onPhotos = figures.perfect_store_on_photos ?? least;
+  return [[texts.score, range(least, figures.perfect_store_at_most ?? least), onPhotos < least ? texts.onPhotos(percent(onPhotos)) : ""], ...all];
+}
+
+/** So many figures stand beside the stock, above her tasks. */
+const LEADING = 2;
+
+/** @param {string[]} figure */
+const tile = ([label, value, counts]) => html`<div class="card"><dt>${label}</dt><dd><b>${value}</b> <small>${counts}</small></dd></div>`;
+
+/**
+ * The three figures with which a report begins.
+ * @param {{report: Report}} props
+ */
+export function Summary({ report }) {
+  const [stock, figures, doubtful] = [stockOf(report), figuresOf(report).slice(0, LEADING), foundInDoubt(report)];
+  if (!stock.of && !figures.length) return null;
+  return html`<div class="summary">
     <dl class="figures">
-      ${measured.map(
-        ([label, value, parts, bound]) =>
-          html`<div class="card"><dt>${label}</dt><dd>${bound && `${bound} `}<b>${value}</b> <small>${parts}</small></dd></div>`,
-      )}
+      ${stock.of > 0 && html`<div class="card stock"><dt>${texts.onShelf}</dt><dd><b>${stockText(stock)}</b><${StockBar} stock=${stock} /></dd></div>`}
+      ${figures.map(tile)}
     </dl>
-    ${doubtful > 0 && html`<p class="notice warn">${texts.foundInDoubt(doubtful, stock.found)}</p>`}
-  </section>`;
+    <${HowCounted}>
+      ${texts.howCounted.map((sentence) => html`<p>${sentence}</p>`)}
+      ${doubtful > 0 && html`<p class="notice warn">${texts.foundInDoubt(doubtful, stock.found)}</p>`}
+    <//>
+  </div>`;
+}
+
+/**
+ * The figures that the summary has no room for.
+ * @param {{report: Report}} props
+ */
+export function Figures({ report }) {
+  const further = figuresOf(report).slice(LEADING);
+  return further.length > 0 && html`<section class="stack"><h2>${texts.figures}</h2><dl class="figures">${further.map(tile)}</dl></section>`;
 }
 
 /** @param {{report: Report}} props */
@@ -99,7 +147,6 @@ export function Shares({ report }) {
     </li>`;
   return html`<details class="card">
     <summary><h2>${texts.shares}</h2></summary>
-    <p class="quiet">${texts.sharesUnchecked}</p>
     ${categories.map(
       (category) =>
         html`<h3><bdi>${category || texts.noCategory}</bdi></h3>
@@ -146,14 +193,4 @@ export function Promotions({ report }) {
       })}
     </ul>
   </details>`;
-}
-
-/**
- * One line above her tasks. The figures themselves come behind those.
- * @param {{report: Report}} props
- */
-export function Summary({ report }) {
-  const [stock, score] = [stockOf(report), report.figures.perfect_store_at_least];
-  const show = () => document.querySelector(".report .figures")?.scrollIntoView({ block: "center" });
-  return stock.of > 0 && html`<button class="link" onClick=${show}>${stockText(stock)}${typeof score === "number" && ` · ${percent(score)}`}</button>`;
 }

@@ -2,7 +2,7 @@
 
 import { html, useRef, useState } from "../common/preact.js";
 import { Icon } from "../common/ui.js";
-import { Figures, NotChecked, Promotions, Shares, Summary } from "./checks.js";
+import { Figures, NotChecked, Progress, Promotions, Shares, Summary } from "./checks.js";
 import { Gaps } from "./gaps.js";
 import { Names } from "./names.js";
 import { MarkedPhoto, Picture, Place, ProductPicture, photoOf } from "./photos.js";
@@ -35,7 +35,7 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
   /** @type {<T extends Item>(kind: string, heading: string, items: T[], cardOf: (item: T) => Children) => Children} */
   const list = (kind, heading, items, cardOf) =>
     items.length > 0 && html`<section class="stack ${kind}">
-      <div class="row spread"><h2>${heading}</h2><small>${texts.of(items.filter(verdictOf).length, items.length)} ✓</small></div>
+      <div class="row spread"><h2>${heading}</h2><${Progress} open=${items.filter((item) => !verdictOf(item)).length} /></div>
       <ol class="stack">${inOrder(items).map(cardOf)}</ol>
     </section>`;
 
@@ -87,9 +87,12 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
   /** @param {string[]} scenes */
   const shelves = (...scenes) => html`<${Shelves} report=${report} scenes=${scenes} showsLast=${showsLast} onCorrected=${onCorrected} />`;
   const [requests, gaps] = [list("requests", texts.requests, report.requests ?? [], card(request)), report.gaps ?? []];
+  /** @type {(title: string, isChance: boolean) => Children} */
+  const gapList = (title, isChance) =>
+    html`<${Gaps} report=${report} title=${title} gaps=${inOrder(gaps).filter(({ competitor = false }) => competitor === isChance)} verdicts=${verdicts} onAnswer=${onAnswer} />`;
   if (isProgress) return html`<div class="coverage">${shelves("main", "cooler")}${requests}</div>`;
   return html`<div class="report" data-revision=${report.revision}>
-    ${onAnswer && html`<${Summary} report=${report} />`}
+    <${Summary} report=${report} />
     ${report.warnings.map((warning) => html`<p class="notice warn">${warning.text}</p>`)}
     ${report.checked_as !== undefined && html`<p class="notice warn">${texts.checkedAs(report.checked_as)}</p>`}
     ${report.sections?.photographed.some(({ scene, part }) => scene === "other" && !part) && html`<p class="notice info">${texts.notMainShelf}</p>`}
@@ -98,10 +101,11 @@ export function ReportView({ report, verdicts, onAnswer, onCorrected, retakeButt
     ${requests}
     ${list("retakes", texts.retakes, report.retakes, card(retake))}
     ${list("actions", texts.actions, report.actions, card(action))}
-    <${Gaps} report=${report} gaps=${inOrder(gaps)} verdicts=${verdicts} onAnswer=${onAnswer} />
+    ${gapList(texts.gaps, false)}
     ${list("questions", texts.questions, questions, questionCard)}
     ${hidden > 0 && html`<button onClick=${() => setShowsAll(true)}>${texts.moreQuestions(hidden)}</button>`}
-    ${report.revision > 0 && !report.actions.length && gaps.every((gap) => gap.answer) &&
+    ${gapList(texts.chances, true)}
+    ${report.revision > 0 && !report.actions.length && gaps.every((gap) => gap.answer || gap.competitor) &&
     html`<p class="notice ${report.all_checked ? "good" : "warn"}">${report.all_checked ? texts.nothing : texts.nothingFound}</p>`}
     ${onAnswer && shelves("main", "cooler")}
     <${Figures} report=${report} />

@@ -26,8 +26,15 @@ function coloursOf({ shelves, assortment = [] }) {
   for (const { likely_brand, brand = likely_brand } of shelves.flatMap(({ shelf }) => shelf?.facings ?? [])) {
     if (brand) weights.set(brand, (weights.get(brand) ?? 0) + 1);
   }
-  const brands = [...weights.keys()].sort((a, b) => Number(ours.has(b)) - Number(ours.has(a)) || weights.get(b) - weights.get(a));
-  return new Map(brands.slice(0, COLOURS.length).map((brand, at) => [brand, COLOURS[at]]));
+  // A brand should keep its colour from visit to visit. So ours go by the alphabet, and the others by their letters.
+  const free = new Set(COLOURS);
+  const take = (/** @type {number} */ start) => [...COLOURS.slice(start), ...COLOURS].find((colour) => free.delete(colour)) ?? "";
+  const own = [...ours].filter(Boolean).sort();
+  const kept = own.length > COLOURS.length / 2 ? own.filter((brand) => weights.has(brand)) : own;
+  const others = [...weights.keys()].filter((brand) => !ours.has(brand)).sort((a, b) => weights.get(b) - weights.get(a));
+  const hash = (/** @type {string} */ brand) => [...brand].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 65_521, 0);
+  const first = Math.min(kept.length, COLOURS.length - 1);
+  return new Map([...kept, ...others].slice(0, COLOURS.length).map((brand) => [brand, take(ours.has(brand) ? 0 : first + (hash(brand) % (COLOURS.length - first)))]));
 }
 
 /**

@@ -19,7 +19,7 @@ const RECOGNISERS = {
   "shelf-large": translated("It gets more names right, and takes several times as long.", "Erkennt mehr Packungen richtig und braucht ein Mehrfaches der Zeit."),
   "shelf-text": translated("It reads only the words on packs, and needs no pictures.", "Liest nur den Text auf Packungen und braucht keine Bilder."),
 };
-const EXPORTS = ["visits.csv", "products.csv", "shares.csv", "displays.csv", "actions.csv", "reviews.csv", "parquet.zip"];
+const EXPORTS = ["visits.csv", "products.csv", "shares.csv", "displays.csv", "actions.csv", "answers.csv", "reviews.csv", "parquet.zip"];
 
 function Recogniser() {
   const { value, problem, reload } = useLoad(() => api("GET /v1/environment/recogniser"), []);
@@ -102,10 +102,10 @@ function Exports() {
 
 /** @param {{session: Session}} props */
 function Settings({ session }) {
-  return html`<main class="narrow stack">
+  return html`<main class="wide-page stack">
     <h1>${translated("Settings", "Einstellungen")}</h1>
     ${["operator", "admin"].includes(session.role)
-      ? html`<${Provider} /><${Recogniser} /><${Retention} /><${Tokens} /><${Webhook} /><${Exports} />`
+      ? html`<div class="columns"><${Provider} environment=${session.environment} /><${Recogniser} /><${Retention} /><${Tokens} /><${Webhook} /><${Exports} /></div>`
       : html`<p class="notice">${translated("This page is for operators.", "Diese Seite erfordert die Rolle operator.")}</p>`}
   </main>`;
 }

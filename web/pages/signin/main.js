@@ -6,10 +6,11 @@ import { canConnect, companyPage, companyTexts } from "../common/company.js";
 import { inviterOf, whomToAsk } from "../common/inviter.js";
 import { language, translated } from "../common/language.js";
 import { html, render, useState } from "../common/preact.js";
-import { askSession, signedIn } from "../common/session.js";
+import { askSession, signedIn, targetOfSignIn } from "../common/session.js";
 import { keep } from "../common/storage.js";
 import { Loading, useLoad } from "../common/ui.js";
-import { comeBack, company, goToProvider, isBack } from "./company.js";
+import { comeBack, findCompany, goToProvider, isBack } from "./company.js";
+import { TestResult } from "./test.js";
 
 const texts = translated(
   {
@@ -44,16 +45,17 @@ async function signIn() {
   const session = await api("POST /v1/session", {}, { json: { secret } });
   await signedIn(session);
   keep("inviter", inviterOf(secret));
-  location.replace((await canConnect(session).catch(() => false)) ? companyPage(session.environment) : "/");
+  location.replace((await canConnect(session).catch(() => false)) ? companyPage(session.environment) : targetOfSignIn());
 }
 
-/** @param {{session?: import("../common/session.js").Session}} props */
-function Company({ session }) {
+/** @param {{company: string, session?: import("../common/session.js").Session}} props */
+function Company({ company, session }) {
   const [failure, setFailure] = useState(/** @type {Problem | undefined} */ (undefined));
-  const back = useLoad(async () => isBack && comeBack(), []);
+  const back = useLoad(async () => (isBack ? comeBack() : undefined), []);
   const connects = session?.environment === company && !session?.connected && !["admin", "monitor"].includes(session?.role ?? "");
   const problem = failure ?? back.problem;
-  const go = () => goToProvider(connects ? session : undefined).catch((error) => setFailure(Problem.from(error)));
+  const go = () => goToProvider(company, connects ? session : undefined).catch((error) => setFailure(Problem.from(error)));
+  if (back.value) return html`<${TestResult} test=${back.value} />`;
   if (isBack && !problem) return html`<${Loading} />`;
   return html`${problem && html`<p class="notice warn" role="alert">${problem.isTemporary ? texts.offline : html`${texts.refused}<small lang="en">${problem.message}</small>`}</p>`}
     <button class="primary" onClick=${isBack ? () => location.reload() : go}>
@@ -61,7 +63,7 @@ function Company({ session }) {
     </button>`;
 }
 
-/** An installed page may have storage of its own, and links open outside it. */
+/** For a browser that knows no company. Besides, an installed page may have storage of its own, and links open outside it. */
 function Paste() {
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
   const open = (event) => {
@@ -80,6 +82,7 @@ function SignIn() {
   // Reps keep the link, and open it again the next day. If this browser is still signed in, that should work.
   // On the way back from a provider, its answer could bring an earlier cookie back.
   const { value: session, isLoading } = useLoad(async () => (isBack ? undefined : askSession()), [canSignIn]);
+  const { value: company } = useLoad(async () => (canSignIn ? undefined : findCompany()), [canSignIn]);
   const tapped = () => {
     setState({ isBusy: true });
     signIn().catch((error) => setState({ problem: Problem.from(error) }));
@@ -92,10 +95,10 @@ function SignIn() {
       ${canSignIn
         ? html`<p>${texts.once}</p><button class="primary" disabled=${isBusy} onClick=${tapped}>${texts.title}</button>`
         : company
-          ? !isLoading && html`<${Company} session=${session} />`
+          ? !isLoading && html`<${Company} company=${company} session=${session} />`
           : html`<p>${!secret && texts.how} ${whomToAsk(inviterOf(secret))}</p>`}
-      ${!canSignIn && matchMedia("(display-mode: standalone)").matches && html`<${Paste} />`}
-      ${session && html`<a class="button" href="/"><span>${texts.goOn} <bdi>${session.name}</bdi> · <bdi>${session.environment}</bdi></span></a>`}
+      ${!canSignIn && (company === "" || matchMedia("(display-mode: standalone)").matches) && html`<${Paste} />`}
+      ${session && html`<a class="button" href=${targetOfSignIn()}><span>${texts.goOn} <bdi>${session.name}</bdi> · <bdi>${session.environment}</bdi></span></a>`}
     </div>
   </main>`;
 }

@@ -21,6 +21,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(list_people))
         .routes(routes!(revoke_person, rename_person))
         .routes(routes!(forget_person))
+        .routes(routes!(join_person))
         .routes(routes!(create_link))
         .routes(routes!(create_token))
         .routes(routes!(revoke_token))
@@ -40,8 +41,8 @@ struct Person {
     id: Option<String>,
     /// What the audit log calls her.
     handle: String,
-    /// Her account at the provider: `confirmed`, `refused`, `lapsed` if it was not confirmed in time, or `unchecked` if the
-    /// provider gave no refresh token. Null: she has none.
+    /// Her account at the provider: `confirmed`, `refused`, `no-group` if she is in none of the groups, `lapsed` if it was
+    /// not confirmed in time, or `unchecked` if the provider gave no refresh token. Null: she has none.
     account: Option<String>,
     name: String,
     role: String,
@@ -235,6 +236,33 @@ async fn rename_person(
     Ok(Json(PersonName {
         name: caller.access().rename_user(request).await?.into_inner().name,
     }))
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Joining {
+    /// The name or id of the person who has the company account.
+    account: String,
+}
+
+/// Makes one person of an invited one and one with a company account. She has the invited one's name and stores.
+///
+/// Of the two, the one with the later visit goes on. The other one is revoked, and keeps her visits.
+#[utoipa::path(post, path = "/v1/people/{name}/join", tag = "people", params(("name" = String, Path)), request_body = Joining,
+    responses((status = 200, description = "Her name.", body = PersonName)))]
+async fn join_person(
+    caller: Caller,
+    Path(invited): Path<String>,
+    Json(joining): Json<Joining>,
+) -> Result<Json<PersonName>, Problem> {
+    let request = v1::JoinUsersRequest {
+        timeout_us: 0,
+        environment: caller.acts_in().await?,
+        invited,
+        connected: joining.account,
+    };
+    let name = caller.access().join_users(request).await?.into_inner().name;
+    Ok(Json(PersonName { name }))
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -19,7 +19,9 @@ pub fn is_signal(photo: &RgbImage, tag: Area) -> bool {
             at(top, bottom, sample / SAMPLES),
         )];
         let [red, green, blue] = pixel.map(u32::from);
-        red >= 120 && 3 * blue < 2 * red && 8 * green < 9 * red
+        // A lamp bleaches yellow until red and green are both at their limit. Warm white has less green than red.
+        let is_bleached = red >= 220 && 32 * green >= 31 * red && 6 * blue < 5 * red;
+        8 * green < 9 * red && (is_bleached || (red >= 120 && 3 * blue < 2 * red))
     };
     100 * (0..SAMPLES * SAMPLES).filter(is_coloured).count() as u32 >= COLOURED_LEAST * SAMPLES * SAMPLES
 }
@@ -32,7 +34,9 @@ mod tests {
     fn yellow_and_red_are_signals_and_warm_white_is_none() {
         let colours = [
             [240, 220, 40],
+            [255, 255, 195],
             [200, 30, 40],
+            [255, 240, 205],
             [235, 215, 170],
             [130, 200, 40],
             [40, 30, 10],
@@ -41,6 +45,6 @@ mod tests {
             let photo = RgbImage::from_fn(40, 20, |x, _| Rgb(if x < 20 { colour } else { [255; 3] }));
             is_signal(&photo, Area([-5.0, 0.0, 50.0, 20.0]))
         });
-        assert_eq!(found, [true, true, false, false, false]);
+        assert_eq!(found, [true, true, true, false, false, false, false]);
     }
 }

@@ -238,13 +238,13 @@ fn figures(report: &Report) -> Table {
             table.row(["of these, on the rep's word", &bound.on_word.to_string(), "", ""]);
         }
     }
-    if let Some(score) = report.score_at_least() {
-        let least = if report.has_open_checks() {
-            ", at least"
+    if let Some([score, most]) = report.score_range() {
+        if most > score {
+            table.row(["perfect store, at least", "", "", &percent(score)]);
+            table.row(["perfect store, at most", "", "", &percent(most)]);
         } else {
-            ""
-        };
-        table.row([&format!("perfect store{least}"), "", "", &percent(score)]);
+            table.row(["perfect store", "", "", &percent(score)]);
+        }
         if let Some(lower) = figures.perfect_store_on_photos.filter(|lower| *lower < score) {
             table.row(["perfect store, by photos alone", "", "", &percent(lower)]);
         }
@@ -288,7 +288,7 @@ fn doubts(report: &Report) -> Vec<String> {
     if open > 0 {
         let questions = counted(open as u64, "open question");
         doubts.push(format!(
-            "No score yet: {questions}. `rebound visit answer` takes yes or no."
+            "The score is not settled: {questions}. `rebound visit answer` takes yes or no."
         ));
     }
     for planogram in &report.planograms_not_checked {

@@ -319,8 +319,8 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
             Some(view.summary.state.name().to_owned()),
             view.summary
                 .findings
-                .and_then(|all| all.score_at_least)
-                .map(|score| texts.percent(score)),
+                .and_then(|all| Some([all.score_at_least?, all.score_at_most.or(all.score_at_least)?]))
+                .map(|range| texts.range(range)),
             view.summary.report.map(|revision| revision.to_string()),
             view.summary.findings.filter(|all| all.of > 0).map(|all| {
                 texts.stock(MustStockCounts {

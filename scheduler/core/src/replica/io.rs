@@ -75,6 +75,8 @@ pub enum Input {
     MachineNotice(MachineNotice),
     /// List the machines of this region as soon as a list is allowed, even if the cluster knows of none there.
     ListRegion(String),
+    /// Cut the log up to this applied entry, however short it is. It has the name of a person who is forgotten.
+    CutLog(Index),
 }
 
 /// A message from a worker.

@@ -432,7 +432,7 @@ impl Replica {
         let log = self.raft.store();
         let bytes_max = self.config.limits.log_cache_bytes;
         let (long, full) = (applied + 1 >= log.first() + keep, log.bytes() > bytes_max);
-        if !long && !full {
+        if !long && !full && self.cut_wanted < log.first() {
             return;
         }
         // Leave half. A follower that lacks a deleted entry may need a snapshot, which has the whole history.
@@ -443,7 +443,7 @@ impl Replica {
         } else {
             0
         };
-        let target = by_count.max(by_bytes).min(most);
+        let target = by_count.max(by_bytes).max(self.cut_wanted).min(most);
         persist.compacted = self.raft.mut_store().compact(target);
     }
 

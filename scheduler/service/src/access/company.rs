@@ -1,29 +1,28 @@
-//! The calls that set an environment's provider, and that sign a browser in with it.
+//! The calls that sign a browser in with an environment's provider, or that test its settings.
 //!
 //! No server remembers a sign-in that is under way. The browser keeps it, encrypted, so the leader may change meanwhile.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rebound_core::command::Finish;
 use rebound_core::reply::{CommandError, RequestError};
-use rebound_core::state::access::{Account, Bounds, PersonChange, with_ending};
+use rebound_core::state::access::{Account, Bounds, PersonChange, SigningKey, with_ending};
 use rebound_core::types::{Time, micros};
-use rebound_oidc::{Attempt, Error, Provider};
+use rebound_oidc::{Attempt, Claims, Error, Grant, Provider, Terms};
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 
 use super::links::{SESSION_LASTS, session, signing_key};
 use crate::accounts::{Accounts, seal, unseal};
-use crate::authz::{OPERATE, allow};
-use crate::backend::users::PROVIDED;
-use crate::backend::{People, wall_us};
+use crate::authz::OPERATE;
+use crate::backend::incidents::{self, Failure};
+use crate::backend::{People, role_of, wall_us};
 use crate::context::{CallContext, Login};
-use crate::documents::unless_damaged;
 use crate::error::{ApiError, ErrorCode};
-use crate::providers::{DOCUMENT, Settings};
-use crate::service::Service;
+use crate::providers::{Heard, Settings};
+use crate::service::{Service, audited};
 
 /// How long a person may take at the provider.
 const ATTEMPT_LASTS: Duration = Duration::from_secs(1_800);
@@ -34,96 +33,16 @@ struct Begun {
     attempt: Attempt,
     /// The handle and the session of the person who gets the account.
     connects: Option<(String, Time)>,
+    /// The settings that are tested.
+    #[serde(default)]
+    test: Option<Settings>,
 }
 
-pub(super) async fn get_provider(
-    service: &Service,
-    call: &CallContext,
-    _: v1::GetProviderRequest,
-) -> Result<v1::ProviderReply, ApiError> {
-    let (providers, environment) = (&service.accounts.providers, call.environment());
-    let provider = providers
-        .get(environment)
-        .await?
-        .map(|(settings, _)| settings.shown());
-    if allow(OPERATE, call).is_ok() {
-        return Ok(v1::ProviderReply {
-            provider,
-            error: providers.error(environment),
-        });
-    }
-    let provider = provider.map(|provider| v1::Provider {
-        issuer: provider.issuer,
-        ..Default::default()
-    });
-    Ok(v1::ProviderReply {
-        provider,
-        error: String::new(),
-    })
-}
-
-pub(super) async fn set_provider(
-    service: &Service,
-    call: &CallContext,
-    request: v1::SetProviderRequest,
-) -> Result<v1::ProviderReply, ApiError> {
-    let (providers, environment) = (&service.accounts.providers, call.environment());
-    let after = service.documents.newest(environment, DOCUMENT).await?;
-    service.must_know_people()?;
-    let before = unless_damaged(providers.get(environment).await)?.map(|(settings, _)| settings);
-    let issuer = before.as_ref().map(|before| before.registration.issuer.clone());
-    let settings = request
-        .provider
-        .map(|asked| Settings::new(asked, before))
-        .transpose()?;
-    // The same issuer need not answer, so that its settings can be changed while it is down.
-    if let Some(new) = settings
-        .as_ref()
-        .filter(|new| Some(&new.registration.issuer) != issuer.as_ref())
-    {
-        let provider = Provider::new(new.registration.clone(), providers.transport.clone());
-        provider
-            .check()
-            .await
-            .map_err(|why| ApiError::invalid("issuer", why.to_string()))?;
-    }
-    signing_key(service, call, request.timeout_us).await?;
-    let note = settings
-        .as_ref()
-        .map_or("the provider is removed".to_owned(), |new| {
-            format!("the provider is {}", new.registration.issuer)
-        });
-    let content = serde_json::to_vec(&settings).map_err(|_| RequestError::Unknown)?;
-    service
-        .documents
-        .put_for(
-            &call.caller(),
-            DOCUMENT,
-            after,
-            content,
-            Finish {
-                note,
-                ..Finish::default()
-            },
-        )
-        .await?;
-    Ok(v1::ProviderReply {
-        provider: settings.map(Settings::shown),
-        error: String::new(),
-    })
-}
-
-async fn provider_of(
-    service: &Service,
-    environment: &str,
-) -> Result<(Settings, std::sync::Arc<Provider>), ApiError> {
+async fn provider_of(service: &Service, environment: &str) -> Result<(Settings, Arc<Provider>), ApiError> {
     let what = "company sign-in at this address".to_owned();
-    Ok(service
-        .accounts
-        .providers
-        .get(environment)
-        .await?
-        .ok_or(CommandError::Missing { what })?)
+    let found = service.accounts.providers.get(environment).await?;
+    let (saved, provider) = found.ok_or(CommandError::Missing { what })?;
+    Ok((saved.settings, provider))
 }
 
 /// Binds an attempt to one environment. Otherwise one tenant's provider could get the code that another's has given.
@@ -136,7 +55,25 @@ pub(super) async fn begin_sign_in(
     call: &CallContext,
     request: v1::BeginSignInRequest,
 ) -> Result<v1::BeginSignInReply, ApiError> {
-    let (_, provider) = provider_of(service, &request.environment).await?;
+    let (test, provider) = match request.test {
+        None => (None, provider_of(service, &request.environment).await?.1),
+        Some(asked) => {
+            service.check(call, "Access/BeginSignIn", OPERATE)?;
+            if request.environment != call.environment() {
+                return Err(ApiError::denied(
+                    "only an environment's own operators test its provider",
+                ));
+            }
+            let providers = &service.accounts.providers;
+            let before = providers
+                .get(&request.environment)
+                .await?
+                .map(|(saved, _)| saved.settings);
+            let settings = Settings::new(asked, before)?;
+            let provider = Arc::new(providers.unsaved(&settings));
+            (Some(settings), provider)
+        }
+    };
     let connects = match call.login() {
         _ if !request.connect => None,
         // A session that ends with a token must not lead to a lasting login.
@@ -145,11 +82,20 @@ pub(super) async fn begin_sign_in(
         }
         _ => return Err(ApiError::denied("sign in with a link from an operator first")),
     };
+    let terms = Terms {
+        is_fresh: request.fresh || request.connect || test.is_some(),
+        listed_scopes_only: request.listed_scopes_only,
+    };
     let (url, attempt) = provider
-        .begin(&request.redirect_url, request.fresh || request.connect)
+        .begin(&request.redirect_url, terms)
         .await
         .map_err(refusal)?;
-    let begun = serde_json::to_vec(&Begun { attempt, connects }).map_err(|_| RequestError::Unknown)?;
+    let begun = serde_json::to_vec(&Begun {
+        attempt,
+        connects,
+        test,
+    })
+    .map_err(|_| RequestError::Unknown)?;
     let key = signing_key(service, call, request.timeout_us).await?;
     Ok(v1::BeginSignInReply {
         url,
@@ -162,38 +108,153 @@ pub(super) async fn finish_sign_in(
     call: &CallContext,
     request: v1::FinishSignInRequest,
 ) -> Result<v1::SignInReply, ApiError> {
-    finish(service, call, request).await.inspect_err(|error| {
-        if matches!(
-            error.code,
-            ErrorCode::Unauthenticated | ErrorCode::PermissionDenied
-        ) {
-            service.audit(call, "Access/FinishSignIn", &error.message);
+    let environment = request.environment.as_str();
+    let sealed = URL_SAFE_NO_PAD.decode(&request.attempt).unwrap_or_default();
+    let open = |key| {
+        Some((
+            key,
+            serde_json::from_slice::<Begun>(&unseal(key, &purpose(environment), &sealed)?).ok()?,
+        ))
+    };
+    service.must_lead()?;
+    let opened = service.users.signing_key().and_then(open);
+    let Some((key, begun)) =
+        opened.filter(|(_, begun)| begun.attempt.begun.elapsed().unwrap_or_default() < ATTEMPT_LASTS)
+    else {
+        provider_of(service, environment).await?;
+        note_refusal(service, call, environment, None, &ended());
+        return Err(ended());
+    };
+    let (settings, provider) = match begun.test.clone() {
+        Some(settings) => {
+            let provider = Arc::new(service.accounts.providers.unsaved(&settings));
+            (settings, provider)
         }
-    })
+        None => provider_of(service, environment).await?,
+    };
+    let granted = provider
+        .finish(&begun.attempt, &request.code, &request.state)
+        .await
+        .map_err(refusal);
+    let granted = granted.and_then(|grant| {
+        let claims = grant.claims.clone().map_err(refusal)?;
+        Ok((
+            claims.ok_or_else(|| ApiError::unauthenticated("the provider has sent no ID token"))?,
+            grant,
+        ))
+    });
+    if begun.test.is_some() {
+        let (claims, grant) = granted?;
+        return Ok(v1::SignInReply {
+            session: String::new(),
+            test: Some(test(&settings, &provider, &claims, grant).await),
+        });
+    }
+    let (claims, grant) =
+        granted.inspect_err(|error| note_refusal(service, call, environment, None, error))?;
+    let session = admit(
+        service,
+        call,
+        &request,
+        (&settings, key),
+        begun.connects,
+        &claims,
+        grant.refresh_token,
+    )
+    .await;
+    let session = session
+        .inspect_err(|error| note_refusal(service, call, environment, Some((&settings, &claims)), error))?;
+    Ok(v1::SignInReply { session, test: None })
 }
 
-async fn finish(
+fn ended() -> ApiError {
+    ApiError::unauthenticated("this sign-in has expired, or was begun elsewhere; begin again")
+}
+
+/// Lets IT see why somebody is refused. The audit log forgets nothing, so it gets neither her name nor her groups.
+fn note_refusal(
     service: &Service,
     call: &CallContext,
-    request: v1::FinishSignInRequest,
-) -> Result<v1::SignInReply, ApiError> {
+    environment: &str,
+    who: Option<(&Settings, &Claims)>,
+    error: &ApiError,
+) {
+    if !matches!(
+        error.code,
+        ErrorCode::Unauthenticated | ErrorCode::PermissionDenied | ErrorCode::InvalidArgument
+    ) {
+        return;
+    }
+    let mut audited = audited(call, "Access/FinishSignIn", &error.message);
+    environment.clone_into(&mut audited.environment);
+    service.audit_queue().call(audited);
+    let mut refusal = v1::RefusedSignIn {
+        at_us: wall_us(),
+        why: error.message.clone(),
+        ..Default::default()
+    };
+    // Anybody can send a wrong code, so only those count whom the provider has named.
+    if let Some((settings, claims)) = who {
+        refusal.name = settings.name(claims);
+        refusal.groups = settings.groups(claims).into_iter().map(str::to_owned).collect();
+        incidents::failed(Failure::SignIn);
+        incidents::quote(
+            Failure::SignIn,
+            &format!("environment {environment}: {}", error.message),
+        );
+    }
+    service
+        .accounts
+        .providers
+        .heard(environment, |heard| heard.refuse(refusal));
+}
+
+/// Says what follows from a sign-in, and tries at once the check that would notice a leaver.
+async fn test(settings: &Settings, provider: &Provider, claims: &Claims, grant: Grant) -> v1::SignInTest {
+    let role = settings.role(claims, None);
+    let again = match grant.refresh_token {
+        None => Err(
+            "the provider gives no refresh token; allow them there, and the scope offline_access".to_owned(),
+        ),
+        Some(token) => provider
+            .refresh(token)
+            .await
+            .and_then(|grant| grant.claims)
+            .map_err(|why| format!("a check has failed: {why}")),
+    };
+    let (notices_leavers, doubt) = match again {
+        Err(why) => ("no", why),
+        Ok(again) if !settings.roles.is_empty() && again.as_ref().is_none_or(|again| settings.role(again, None) != role) => {
+            ("no", "a check does not bring her groups".to_owned())
+        }
+        Ok(_) if grant.is_offline => ("yes", String::new()),
+        Ok(_) => ("perhaps", "the provider does not say that it grants offline_access, so a check may only repeat her last login".to_owned()),
+    };
+    v1::SignInTest {
+        claims: serde_json::to_string(claims).unwrap_or_default(),
+        name: settings.name(claims),
+        groups: settings.groups(claims).into_iter().map(str::to_owned).collect(),
+        role: role
+            .as_ref()
+            .map(|role| role_of(*role).name().to_owned())
+            .unwrap_or_default(),
+        refusal: role.err().map(|why| why.to_string()).unwrap_or_default(),
+        notices_leavers: notices_leavers.to_owned(),
+        doubt,
+    }
+}
+
+/// Finds or adds the person with these claims, and returns her session. `connects` is as in [`Begun`].
+async fn admit(
+    service: &Service,
+    call: &CallContext,
+    request: &v1::FinishSignInRequest,
+    (settings, key): (&Settings, SigningKey),
+    connects: Option<(String, Time)>,
+    claims: &Claims,
+    refresh_token: Option<String>,
+) -> Result<String, ApiError> {
     let environment = request.environment.as_str();
-    let (settings, provider) = provider_of(service, environment).await?;
-    let key = signing_key(service, call, request.timeout_us).await?;
-    let ended = || ApiError::unauthenticated("this sign-in has expired, or was begun elsewhere; begin again");
-    let sealed = URL_SAFE_NO_PAD.decode(&request.attempt).unwrap_or_default();
-    let Begun { attempt, connects } = unseal(key, &purpose(environment), &sealed)
-        .and_then(|json| serde_json::from_slice::<Begun>(&json).ok())
-        .filter(|begun| begun.attempt.begun.elapsed().unwrap_or_default() < ATTEMPT_LASTS)
-        .ok_or_else(ended)?;
-    let grant = provider
-        .finish(&attempt, &request.code, &request.state)
-        .await
-        .map_err(refusal)?;
-    let claims = grant
-        .claims
-        .map_err(refusal)?
-        .ok_or_else(|| ApiError::unauthenticated("the provider has sent no ID token"))?;
     let (issuer, subject) = (
         &settings.registration.issuer,
         claims.text("sub").ok_or_else(ended)?,
@@ -230,30 +291,26 @@ async fn finish(
     // A revoked person who has never connected her account is known only by her name.
     let by_name = || {
         people
-            .find(&settings.name(&claims))
+            .find(&settings.name(claims))
             .filter(|(_, holder)| holder.person.account.is_none())
     };
     if known.or_else(by_name).is_some_and(|(_, holder)| holder.revoked) {
         return Err(ApiError::denied("your access was revoked; ask an operator"));
     }
     let role = settings
-        .role(&claims, known.and_then(|(_, holder)| holder.role))
+        .role(claims, known.and_then(|(_, holder)| holder.role))
         .map_err(|why| ApiError::denied(why.to_string()))?;
     let old = known.and_then(|(_, holder)| holder.person.account.as_deref());
     let mut account = Account {
         issuer: issuer.clone(),
         subject: subject.to_owned(),
-        name: settings.name(&claims),
+        name: settings.name(claims),
         ..old.cloned().unwrap_or_default()
     };
-    Accounts::keep_token(&mut account, key, grant.refresh_token);
-    Accounts::confirm(&mut account, &settings);
+    Accounts::keep_token(&mut account, key, refresh_token);
+    Accounts::confirm(&mut account, settings);
 
-    // A handle without her name keeps that out of the audit log and of all records.
-    let handle = known.map_or_else(
-        || format!("{PROVIDED}{}", hex::encode(rand::random::<[u8; 8]>())),
-        |(handle, _)| handle.clone(),
-    );
+    let handle = known.map_or_else(People::random_handle, |(handle, _)| handle.clone());
     let mut origin = call.origin(request.timeout_us);
     (origin.by.environment, origin.by.actor) = (environment.to_owned(), handle.clone());
     if known.is_none() {
@@ -287,16 +344,16 @@ async fn finish(
         token: None,
         until: Some(Time(wall_us() + micros(SESSION_LASTS))),
     };
-    Ok(v1::SignInReply {
-        session: session(
-            environment.to_owned(),
-            handle,
-            role,
-            since.ok_or_else(ended)?,
-            bounds,
-        )
-        .sign(key),
-    })
+    let remember = |heard: &mut Heard| heard.claims.insert(handle.clone(), claims.clone());
+    service.accounts.providers.heard(environment, remember);
+    Ok(session(
+        environment.to_owned(),
+        handle,
+        role,
+        since.ok_or_else(ended)?,
+        bounds,
+    )
+    .sign(key))
 }
 
 fn refusal(error: Error) -> ApiError {

@@ -81,10 +81,10 @@ pub(super) async fn revoke_token(
 pub(super) fn effects_of_setting(
     before: &[(Subject, Holder)],
     environment: &str,
-    name: &str,
+    (handle, name): (&str, &str),
     role: Role,
 ) -> v1::SetUserReply {
-    let previous = match find(before, &Subject::user(environment, name)) {
+    let previous = match find(before, &Subject::user(environment, handle)) {
         Some(holder) => holder.role.filter(|old| !holder.revoked && *old != role),
         None => ((name, environment) == FIRST_ADMIN).then_some(Role::Admin),
     };
@@ -92,7 +92,7 @@ pub(super) fn effects_of_setting(
         Subject::User {
             environment: other,
             name: same,
-        } if same == name && other != environment && !holder.revoked => Some(other.clone()),
+        } if holder.name(same) == name && other != environment && !holder.revoked => Some(other.clone()),
         _ => None,
     });
     v1::SetUserReply {
@@ -153,6 +153,7 @@ pub(super) fn holder_info((subject, holder): &(Subject, Holder)) -> v1::Holder {
     let account = match holder.person.account.as_deref() {
         None => "",
         Some(account) if account.until.is_none() => "refused",
+        Some(account) if account.lacks_group() => "no-group",
         Some(_) if !holder.is_confirmed(Time(wall_us())) => "lapsed",
         Some(account) if account.sealed.is_empty() => "unchecked",
         Some(_) => "confirmed",

@@ -58,7 +58,11 @@ pub(super) async fn create_link(
     let people = service.current_people(call, timeout_us, environment).await?;
     let handle = match role {
         _ if is_unnamed => name.to_owned(),
-        Some(role) => service.handle_to_set(&people, name, role, true)?,
+        Some(role) => {
+            service
+                .handle_to_set(environment, &people, name, role, true)
+                .await?
+        }
         None => people.handle(name),
     };
     let handle = handle.as_str();
@@ -187,6 +191,7 @@ pub(super) async fn sign_in(
     match service.node.write(origin, SignIn { hash }).await {
         Ok(()) => Ok(v1::SignInReply {
             session: session.sign(key),
+            test: None,
         }),
         Err(NodeError::Refused(RequestError::Rejected(CommandError::Missing { .. }))) => Err(refuse()),
         Err(error) => Err(error.into()),

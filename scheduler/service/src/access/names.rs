@@ -1,5 +1,6 @@
 //! Whom a name means, and the calls that rename and forget a person.
 
+use jiff::civil::Date;
 use rebound_core::query::{GetSigningKey, ListVisits};
 use rebound_core::reply::CommandError;
 use rebound_core::state::access::{Holder, PersonChange, Role, Subject};
@@ -36,11 +37,12 @@ impl Service {
         Ok(())
     }
 
-    /// Returns the handle of the user with this name or id. For a new person, it returns a handle that no user has.
+    /// Returns the handle of the user with this name or id. For a new user, it returns a handle that no user has.
     ///
     /// A leaver comes back only by her id. But the name of a program, or of the holder of a certificate, is its identity.
-    pub(super) fn handle_to_set(
+    pub(super) async fn handle_to_set(
         &self,
+        environment: &str,
         people: &People,
         name: &str,
         role: Role,
@@ -52,8 +54,29 @@ impl Service {
                 Ok(handle.clone())
             }
             None if Holder::looks_like_id(name) => Err(ApiError::invalid("name", "nobody has this id")),
-            _ => Ok(people.unused_handle(name)),
+            _ => {
+                let named = people.unused_handle(name);
+                // The visits in which an app has named her must become hers.
+                if !is_person
+                    || (name, environment) == FIRST_ADMIN
+                    || self.last_visit(environment, &named).await?.is_some()
+                {
+                    return Ok(named);
+                }
+                Ok(People::random_handle())
+            }
         }
+    }
+
+    /// The day of the last visit that records have for this handle.
+    pub(super) async fn last_visit(&self, environment: &str, handle: &str) -> Result<Option<Date>, ApiError> {
+        let hers = ListVisits {
+            rep: Some(handle.to_owned()),
+            limit: 1,
+            ..ListVisits::default()
+        };
+        let page = self.documents.read(environment, hers).await?;
+        Ok(page.visits.first().map(|visit| visit.record.date))
     }
 
     /// Gives the user with a handle from [`Self::handle_to_set`] a role.
@@ -90,7 +113,7 @@ impl Service {
         self.change_person(call, timeout_us, user, change).await
     }
 
-    async fn change_person(
+    pub(super) async fn change_person(
         &self,
         call: &CallContext,
         timeout_us: u64,
@@ -102,7 +125,7 @@ impl Service {
     }
 
     /// Returns the handle that a name means, and its user if it has one. The caller must be allowed to change her.
-    async fn person_to_change(
+    pub(super) async fn person_to_change(
         &self,
         call: &CallContext,
         rpc: &'static str,
@@ -123,7 +146,7 @@ impl Service {
         Ok((handle, holder))
     }
 
-    fn person_info(&self, environment: &str, handle: &str) -> v1::Holder {
+    pub(super) fn person_info(&self, environment: &str, handle: &str) -> v1::Holder {
         let (user, people) = (Subject::user(environment, handle), self.people(environment));
         let holder = people.holders().get(handle).cloned();
         let mut info = holder
@@ -134,7 +157,7 @@ impl Service {
     }
 }
 
-fn no_such_user(environment: &str, name: &str) -> ApiError {
+pub(super) fn no_such_user(environment: &str, name: &str) -> ApiError {
     let user = Subject::user(environment, name);
     CommandError::NoSuchUser { user }.into()
 }
@@ -145,7 +168,7 @@ pub(super) async fn rename_user(
     request: v1::RenameUserRequest,
 ) -> Result<v1::Holder, ApiError> {
     let (timeout_us, environment) = (request.timeout_us, &*request.environment);
-    let name = rebound_text::plain_name(&request.new_name);
+    let name = rebound_text::visible_name(&request.new_name);
     if People::is_reserved(environment, &name) {
         return Err(ApiError::invalid("name", "is reserved; choose another one"));
     }
@@ -187,16 +210,15 @@ pub(super) async fn forget_user(
     // An app may have named her in visits before she had this name here.
     names.retain(|name| !service.people(environment).holders().contains_key(*name));
     for name in names {
-        let hers = ListVisits {
-            rep: Some(name.to_owned()),
-            limit: 1,
-            ..ListVisits::default()
-        };
-        if !service.documents.read(environment, hers).await?.visits.is_empty() {
+        if service.last_visit(environment, name).await?.is_some() {
             forget(name).await?;
         }
     }
     forget(&handle).await?;
+    service.accounts.providers.heard(environment, |heard| {
+        heard.claims.remove(&handle);
+        heard.refusals.clear();
+    });
     Ok(service.person_info(environment, &handle))
 }
 

@@ -28,9 +28,11 @@ pub enum Failure {
     FileScrub,
     FileStore,
     FileSweep,
+    LockOut,
     Overload,
     Provider,
     RelayedPhoto,
+    SignIn,
     UploadSweep,
 }
 
@@ -44,6 +46,8 @@ impl Failure {
             Failure::Destination => ("failed writes of results to a job's destination", 5),
             Failure::Facts => ("failures to keep head office's facts", 3),
             Failure::Provider => ("failed checks of people at a company's provider", 3),
+            Failure::LockOut => ("checks after which many of a company's people have no access", 1),
+            Failure::SignIn => ("refused sign-ins of people whom a company's provider knows", 10),
             Failure::FileScrub => ("failed scrubs of the file store", 10),
             Failure::FileStore => ("failed calls of the file store", 10),
             Failure::FileSweep => ("failed sweeps of the file store", 10),

@@ -6,6 +6,9 @@ use rebound_core::state::access::{Holder, alias, with_ending};
 
 use super::FIRST_ADMIN;
 
+/// Begins a random handle.
+const RANDOM: &str = "person-";
+
 /// The users of one environment. Reps whom only an app has named are not among them: their handle is their name.
 #[derive(Default)]
 pub struct People {
@@ -55,7 +58,22 @@ impl People {
     /// True for a name that neither a renaming nor a provider may give, because it would not lead to its bearer.
     pub fn is_reserved(environment: &str, name: &str) -> bool {
         // A path cannot have the first two.
-        [".", ".."].contains(&name) || Holder::looks_like_id(name) || (name, environment) == FIRST_ADMIN
+        [".", ".."].contains(&name)
+            || Holder::looks_like_id(name)
+            || name.starts_with("(forgotten ")
+            || (name, environment) == FIRST_ADMIN
+    }
+
+    /// A handle for a new person. It keeps her name out of the audit log, of log lines and of all records.
+    pub fn random_handle() -> String {
+        format!("{RANDOM}{}", hex::encode(rand::random::<[u8; 8]>()))
+    }
+
+    /// True if a handle has the form of [`Self::random_handle`].
+    pub fn is_random(handle: &str) -> bool {
+        handle
+            .strip_prefix(RANDOM)
+            .is_some_and(|digits| digits.len() == 16 && hex::decode(digits).is_ok())
     }
 
     /// All of them by their handles, with leavers and the forgotten.

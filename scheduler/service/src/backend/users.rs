@@ -28,8 +28,6 @@ const NO_TICKET: &str = "the session or the shared link has ended; ask for a new
 const USER_CHANGED: &str = "the certificate has ended: its user has got another role, or was revoked and added again; ask \
                             an admin for an invitation, and run `rebound login`";
 
-/// Begins the handle of a person whom a provider has brought.
-pub(crate) const PROVIDED: &str = "person-";
 /// Shortest pause between two checks of an open stream's certificate.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Shortest interval between two recorded uses of one token. Uses in between are not recorded.
@@ -167,6 +165,20 @@ impl Users {
         self.read().holders.iter().filter_map(environment).collect()
     }
 
+    /// How many people are forgotten, in all environments.
+    pub fn forgotten(&self) -> u64 {
+        self.read()
+            .holders
+            .values()
+            .filter(|holder| holder.person.is_forgotten)
+            .count() as u64
+    }
+
+    /// The index of the last entry that has changed a user or a secret.
+    pub fn changed_at(&self) -> Index {
+        self.read().changed
+    }
+
     /// Tells of each change.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.0.changes.subscribe()
@@ -226,10 +238,16 @@ impl Users {
         let Some(subject) = subject(&certificate.name.who) else {
             return Ok(());
         };
-        let known = self.read();
-        // Accept a certificate whose holder is not in the cluster's state: another certificate authority may have
-        // signed it.
-        let Some(holder) = known.holders.get(&subject) else {
+        // Another certificate authority may have signed it. Such a certificate has a person's name, not her handle.
+        let known = self.read().holders.get(&subject).cloned();
+        let Some(holder) = known.or_else(|| match &subject {
+            Subject::User { environment, name } => self
+                .people(environment)
+                .listed(name)
+                .map(|(_, holder)| holder.clone())
+                .filter(|holder| holder.revoked),
+            Subject::Worker { .. } => None,
+        }) else {
             return Ok(());
         };
         let (kind, ended) = match subject {
@@ -299,7 +317,7 @@ impl Users {
         };
         // A restore loses the users who were added after the backup. Their sessions would renew themselves for ever, and
         // nobody would see them. So only the tickets of those whom the state never knew need no user.
-        let needs_no_user = (ticket.bounds.until.is_some() && !ticket.name.starts_with(PROVIDED))
+        let needs_no_user = (ticket.bounds.until.is_some() && !People::is_random(&ticket.name))
             || ticket.since == Time(0)
             || (ticket.name.as_str(), ticket.environment.as_str()) == FIRST_ADMIN;
         time(ticket.expires) > SystemTime::now()

@@ -128,6 +128,7 @@ fn each_role_has_its_calls() {
         "Access/SetUser",
         "Access/RenameUser",
         "Access/ForgetUser",
+        "Access/JoinUsers",
         "Access/Unmatched",
         "Access/SetProvider",
     ];

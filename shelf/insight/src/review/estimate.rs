@@ -250,7 +250,7 @@ impl Scan {
                     }
                     // These rest on the same names, but nothing corrects them.
                     "targets_met" | "planogram" | "planogram_at_least" | "presence" | "score"
-                    | "score_at_least" => Estimate::default(),
+                    | "score_at_least" | "score_at_most" => Estimate::default(),
                     _ if plan.view == View::Distribution => Estimate::default(),
                     _ => continue,
                 });

@@ -10,7 +10,7 @@ use crate::tables::{MISSING, NOT_CHECKED, PRESENT, VERDICTS, WHOLE};
 /// How many series of a section a comparison tells apart.
 const SERIES: u32 = 15;
 /// The columns of visits that [`Scan::add_execution`] reads.
-pub(super) const EXECUTION_COLUMNS: [&str; 13] = [
+pub(super) const EXECUTION_COLUMNS: [&str; 14] = [
     "score",
     "facings_as_planned",
     "facings_planned",
@@ -20,6 +20,7 @@ pub(super) const EXECUTION_COLUMNS: [&str; 13] = [
     "unanswered",
     "spot_check",
     "score_on_photos",
+    "score_at_most",
     "facings_open",
     "displays_due",
     "displays_open",
@@ -31,6 +32,8 @@ pub(super) const EXECUTION_COLUMNS: [&str; 13] = [
 struct Finding {
     /// 1 for a product that is there, or the score.
     value: u16,
+    /// The score if all that is open is good news.
+    most: u16,
     is_open: bool,
     is_on_word: bool,
     must_stock: bool,
@@ -88,6 +91,7 @@ impl Scan {
             if is_bound {
                 let finding = Finding {
                     value: is_present.into(),
+                    most: 0,
                     is_open: !is_checked,
                     is_on_word: on_word(row) == 1,
                     must_stock,
@@ -130,6 +134,7 @@ impl Scan {
         match self.plan.view {
             View::Distribution if finding.must_stock => self.add_bound(at, 1, [value, 1], doubts),
             View::Availability => self.add_bound(at, 1, [1 - value, 1], doubts),
+            View::Execution => self.add_bound(at, 3, [finding.most.into(), 1], doubts),
             _ => {}
         }
     }
@@ -279,6 +284,7 @@ impl Scan {
             unanswered,
             spot_check,
             on_photos,
+            most,
             later @ ..,
         ] = visit
             .file
@@ -312,6 +318,11 @@ impl Scan {
         {
             let finding = Finding {
                 value: least.unwrap_or(0) as u16,
+                // In earlier files, only a score that nothing open has lowered is known to be the highest.
+                most: most
+                    .checked_sub(1)
+                    .or(least.filter(|least| least + 1 == score))
+                    .unwrap_or(WHOLE.into()) as u16,
                 is_open: least.is_none(),
                 is_on_word: on_photos > 0 && Some(on_photos - 1) < least,
                 must_stock: false,

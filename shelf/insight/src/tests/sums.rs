@@ -286,7 +286,7 @@ fn another_way_to_count_needs_another_version() {
     let content = digests.flat_map(|digest| zstd::decode_all(&history.files[digest][16..]).unwrap());
     assert_eq!(
         xxh3_64(&Vec::from_iter(content)),
-        6_934_243_607_480_763_426,
+        16_768_924_024_280_339_614,
         "raise VERSION in sums.rs, and then put the new number here"
     );
 }

@@ -15,6 +15,8 @@ pub struct Findings {
     part: bool,
     #[serde(default)]
     undone: u32,
+    #[serde(default)]
+    most: Option<f64>,
 }
 
 impl Findings {
@@ -25,6 +27,7 @@ impl Findings {
                 [stock.present, stock.open(), stock.missing, report.unanswered()],
                 report.score_at_least(),
             ),
+            most: report.score_range().map(|[_, most]| most),
             on_word: stock.on_word,
             part: report.sections.has_part(),
             undone: (report
@@ -32,7 +35,7 @@ impl Findings {
                 .iter()
                 .filter(|action| action.answer.is_none())
                 .count()
-                + report.gaps.iter().filter(|gap| gap.answer.is_none()).count()) as u32,
+                + report.gaps.iter().filter(|gap| gap.is_undone()).count()) as u32,
         }
     }
 
@@ -49,6 +52,7 @@ impl From<Findings> for v1::VisitFindings {
             on_word,
             part,
             undone,
+            most,
         }: Findings,
     ) -> v1::VisitFindings {
         let ([found, open, missing, unanswered], score_at_least) = findings;
@@ -59,6 +63,7 @@ impl From<Findings> for v1::VisitFindings {
             of: found + open + missing,
             unanswered,
             score_at_least,
+            score_at_most: most,
             on_word,
             part_of_shelf: part,
             undone,

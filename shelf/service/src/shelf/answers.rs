@@ -11,7 +11,7 @@ use rebound_service::authz::{SUBMIT, allow};
 use rebound_service::backend::{Digest, Name, NodeError};
 use rebound_service::{ApiError, CallContext};
 use rebound_shelf::correction::Label;
-use rebound_shelf::report::{BadAnswer, Question, Report};
+use rebound_shelf::report::{BadAnswer, GapTask, Question, Report};
 use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
 use super::corrections::{check_answer, correct, correction_of, follow_answer, picture_of};
@@ -160,9 +160,20 @@ async fn check_action(
     let (visit, id) = (&view.row.id, &answer.action);
     let (_, said) = read_list(&service.documents, environment, ANSWERS, visit).await?;
     check_room(&said.answers, answer)?;
-    if said.answers.iter().any(|one| one.action == *id)
-        || revision_asking(service, environment, view, id).await?.is_some()
+    if said.answers.iter().any(|one| one.action == *id) {
+        return Ok(());
+    }
+    let asking = revision_asking(service, environment, view, id).await?;
+    // A phone may send a proposed product after the catalogue has dropped it.
+    if let Some(sku) =
+        GapTask::sku_in(id).filter(|sku| asking.as_ref().is_none_or(|report| report.product(sku).is_none()))
     {
+        let newest = service.catalogues.index(environment, view.catalogue()).await?;
+        if newest.catalogue().product(sku).is_none() {
+            return Err(invalid("action", "names no product of the catalogue").into());
+        }
+    }
+    if asking.is_some() {
         return Ok(());
     }
     let current = service.reports.current(environment, view, false).await?;

@@ -18,6 +18,8 @@ use crate::service::ShelfService;
 
 /// Longest key that a client may choose for signing calls to its webhook, in bytes.
 const KEY_BYTES_MAX: usize = 256;
+/// Longest address of a webhook. Web servers commonly refuse a longer one.
+const URL_BYTES_MAX: usize = 8 * 1024;
 
 pub(super) async fn webhook(
     service: &ShelfService,
@@ -81,11 +83,10 @@ pub(super) async fn set_webhook(
 ) -> Result<v1::SetWebhookReply, ApiError> {
     let v1::SetWebhookRequest { url, key, .. } = request;
     let (webhooks, environment) = (&service.webhooks, call.environment());
-    if key.len() > KEY_BYTES_MAX {
-        return Err(ApiError::invalid(
-            "key",
-            format!("must have at most {KEY_BYTES_MAX} bytes"),
-        ));
+    for (field, text, max) in [("key", &key, KEY_BYTES_MAX), ("url", &url, URL_BYTES_MAX)] {
+        if text.len() > max {
+            return Err(ApiError::invalid(field, format!("must have at most {max} bytes")));
+        }
     }
     let mut hook = None;
     if !url.is_empty() {

@@ -171,6 +171,20 @@ fn a_gap_never_contains_a_pack_and_a_missed_pack_is_no_gap() {
 }
 
 #[test]
+fn above_the_highest_packs_only_a_tag_makes_a_gap() {
+    let mut objects = packs(0, 6, 400, 150);
+    objects.push(object(Object::GAP, [200, 0, 480, 200]));
+    let gaps = |objects| {
+        shelf(&compared(objects, Vec::new()), &Index::default())
+            .gaps
+            .len()
+    };
+    assert_eq!(gaps(objects.clone()), 0);
+    objects.extend([100, 300].map(|left| object(Object::TAG, [left, 205, left + 60, 230])));
+    assert_ne!(gaps(objects), 0);
+}
+
+#[test]
 fn the_pieces_of_a_gap_are_one_gap_and_a_lone_tag_without_a_price_is_no_row() {
     let mut objects = packs(400, 1, 400, 150);
     objects.extend(

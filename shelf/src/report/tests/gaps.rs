@@ -2,7 +2,7 @@
 
 use super::store::{Visited, catalogue};
 use crate::catalogue::Catalogue;
-use crate::report::{Reason, Task};
+use crate::report::{Reason, Task, TaskKind};
 use crate::visit::Verdict;
 
 fn customer() -> Catalogue {
@@ -84,4 +84,66 @@ fn a_gap_is_a_task_among_unknown_packs_but_not_twice() {
     );
     let known = Visited::pictured(customer(), &["oat*3=199 _=249 corn ?*3"]).report();
     assert_eq!((known.actions.len(), known.gaps.len()), (1, 0));
+}
+
+fn asked(visited: &Visited) -> Vec<(TaskKind, String, Option<Verdict>)> {
+    let report = visited.report();
+    let all = report
+        .asked()
+        .map(|asked| (asked.kind, asked.sku.to_owned(), asked.answer));
+    all.collect()
+}
+
+#[test]
+fn a_competitors_gap_is_a_chance_and_no_duty() {
+    let mut visited = Visited::new(catalogue(), &["corn _ corn"]);
+    let report = visited.report();
+    let gap = &report.gaps[0];
+    assert_eq!(
+        gap.text,
+        "CORN has left a gap. Win it for one of ours if you can."
+    );
+    assert!(gap.competitor && !report.has_open_gaps() && asked(&visited).is_empty());
+    visited.answer(&gap.id, Verdict::Done);
+    assert_eq!(
+        asked(&visited),
+        [(TaskKind::WinSpace, String::new(), Some(Verdict::Done))]
+    );
+
+    let mut unmarked = catalogue();
+    unmarked
+        .products
+        .iter_mut()
+        .for_each(|product| product.own = false);
+    for catalogue in [unmarked, catalogue().must_stock(&[("corn", 1, 0)])] {
+        assert!(Visited::new(catalogue, &["corn _ corn"]).report().has_open_gaps());
+    }
+}
+
+#[test]
+fn an_answer_at_a_gap_counts_for_any_product_and_outlasts_the_gap() {
+    let mut visited = Visited::new(catalogue(), &["oat _ oat"]);
+    let gap = visited.report().gaps.remove(0);
+    assert_eq!(asked(&visited), [(TaskKind::Gap, String::new(), None)]);
+    visited.answer(&gap.proposals[0].id, Verdict::Done);
+    // She corrects herself, with a product that she has searched for.
+    visited.answer(&format!("{}:mint", gap.id), Verdict::NotPossible);
+    let expected = [(TaskKind::Gap, "mint".to_owned(), Some(Verdict::NotPossible))];
+    assert_eq!(asked(&visited), expected);
+    assert_eq!(visited.report().product("mint").unwrap().name, "MINT");
+    visited.shelves[0].as_mut().unwrap().gaps.clear();
+    assert_eq!(asked(&visited), expected);
+}
+
+#[test]
+fn only_the_open_product_widens_the_score() {
+    let customer = catalogue().must_stock(&[("oat", 1, 0), ("bran", 1, 0), ("corn", 1, 0), ("nut", 1, 0)]);
+    let mut visited = Visited::pictured(customer, &["oat bran corn ?"]);
+    let before = visited.report();
+    assert_eq!(
+        (before.figures.perfect_store, before.score_range()),
+        (None, Some([0.75, 1.0]))
+    );
+    visited.answer(&before.questions[0].id, Verdict::No);
+    assert_eq!(visited.report().score_range(), Some([0.75, 0.75]));
 }

@@ -161,6 +161,7 @@ fn everything() -> Report {
     visited.answer("retake:s3://photos/002.jpg", Verdict::Done);
     visited.answer("missing:nut", Verdict::NotPossible);
     visited.answer("missing:bran", Verdict::Wrong);
+    visited.answer("facings:mint", Verdict::Done);
 
     let mut report = visited.report();
     report.shelves[0].id = Some("1".into());

@@ -100,7 +100,7 @@ fn the_score_for_people_counts_what_was_not_photographed() {
         (Some(1.0), Some(0.75))
     );
     let page = crate::page::render(&report);
-    assert!(page.contains("1 found, 1 open, of 2") && page.contains("at least 75%"));
+    assert!(page.contains("1 found, 1 open, of 2") && page.contains("75–100%"));
 }
 
 #[test]

@@ -35,6 +35,7 @@ use crate::ShelfCaller as _;
 use crate::store::CallersFiles;
 
 mod people;
+mod stores;
 
 /// Maximum size of all files of an import together, in bytes.
 const IMPORT_BYTES_MAX: usize = 128 << 20;
@@ -52,6 +53,7 @@ const ERRORS_SHOWN: usize = 20;
 
 pub(super) fn routes() -> Routes {
     people::routes()
+        .merge(stores::routes())
         .routes(routes!(preview_import))
         .routes(routes!(confirm_import))
         .routes(routes!(put_product_picture))

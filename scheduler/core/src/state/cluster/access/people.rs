@@ -45,12 +45,19 @@ pub struct Account {
     pub name: String,
     /// Her encrypted refresh token; empty: the provider cannot be asked about her.
     pub sealed: Bytes,
-    /// When the provider last confirmed her, by the wall clock.
+    /// When the provider last said that it knows her, by the wall clock.
     pub confirmed: Time,
     /// When her access ends without another confirmation, by the wall clock. `None`: the provider has refused her.
     pub until: Option<Time>,
     /// The time of the entry that wrote this record.
     pub written: Time,
+}
+
+impl Account {
+    /// True if the provider still knows her, but she is in none of the groups. Her access has ended at `until`.
+    pub fn lacks_group(&self) -> bool {
+        self.until.is_some_and(|until| until < self.confirmed)
+    }
 }
 
 /// A change of one person. Add new variants only at the end.
@@ -185,6 +192,9 @@ impl PersonChange {
 }
 
 impl Access {
+    /// The first byte of the keys under which the disk has users.
+    pub const TABLE: u8 = crate::state::number::HOLDERS;
+
     pub(super) fn users_of<'a>(
         &'a self,
         environment: &'a str,
