@@ -71,7 +71,7 @@ pub struct Naming<'a> {
     index: &'a Index,
     visit: &'a Visit,
     lookalikes: Lookalikes<'a>,
-    strangers: Strangers,
+    strangers: Strangers<'a>,
     photos: Vec<Photo<'a>>,
     /// `None` if there is nothing to name.
     store: Option<(Rules<'a>, Plan<'a>)>,
@@ -130,7 +130,8 @@ impl<'a> Naming<'a> {
         };
         let mut photos: Vec<Photo<'a>> = clues.iter().map(photo).collect();
         let compared = photos.iter().filter(|photo| photo.clues.has_gallery);
-        let strangers = Strangers::new(catalogue, compared.flat_map(|photo| &photo.pictures));
+        let compared = Vec::from_iter(compared.flat_map(|photo| &photo.pictures));
+        let strangers = Strangers::new(index, visit, &compared);
         for picture in photos.iter_mut().flat_map(|photo| &mut photo.pictures) {
             strangers.discount(picture);
         }

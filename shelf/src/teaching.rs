@@ -1,7 +1,7 @@
 //! Chooses what to ask a person who teaches recognition. Start with [`Agenda::new`].
 //!
-//! Groups of packs that look alike come first. Then comes each product, with a grid of the packs that it may be. A pack
-//! leaves the agenda only when its name is sure.
+//! A question is about a group of packs that look alike, or about a product, with a grid of the packs that it may be. The
+//! one that gains most comes first. A pack leaves the agenda only when its name is sure.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,8 +25,10 @@ use variety::{Appearance, CROPS_MAX, varied};
 pub const GRID_MAX: usize = 12;
 /// A pack is in the grid of a product from this probability on.
 const LIKELY: f64 = 0.1;
-/// A group comes before the products if its answer gains this many packs.
-const GAIN_LEAST: f64 = 1.5;
+/// The first crop of a product helps on later photos. So in its grid, each pack gains at least this much, also a sure one.
+const FIRST_CROP: f64 = 0.3;
+/// A group of a product that has crops gains less: the gain is divided by 1, plus this for each crop.
+const EACH_CROP: f64 = 2.0;
 
 /// A pack that somebody has named.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -63,11 +65,14 @@ pub struct Group<'a> {
 /// What is left to ask. In both lists, the answer that gains most comes first.
 pub struct Agenda<'a> {
     pub groups: Vec<Group<'a>>,
-    /// How many of the groups come before the products.
+    /// How many of the groups gain at least as much as the first product.
     pub first_groups: usize,
     /// Each has one candidate.
     pub products: Vec<Group<'a>>,
 }
+
+/// How many crops each SKU has.
+type Crops<'a> = BTreeMap<&'a str, usize>;
 
 impl<'a> Agenda<'a> {
     pub fn new(
@@ -76,12 +81,17 @@ impl<'a> Agenda<'a> {
         marks: &'a [(Place, Mark)],
     ) -> Agenda<'a> {
         let all = Knowledge::of(sightings, taught, marks);
-        let [groups, products] = [groups(&all), products(&all, taught)].map(|mut list| {
+        let mut crops = Crops::new();
+        taught
+            .iter()
+            .for_each(|crop| *crops.entry(&crop.sku).or_default() += 1);
+        let [groups, products] = [groups(&all, &crops), products(&all, &crops)].map(|mut list| {
             list.sort_by(|a, b| b.gain.total_cmp(&a.gain));
             list
         });
+        let best_grid = products.first().map_or(0.0, |grid| grid.gain);
         Agenda {
-            first_groups: groups.partition_point(|group| group.gain >= GAIN_LEAST),
+            first_groups: groups.partition_point(|group| group.gain >= best_grid),
             groups,
             products,
         }
@@ -89,7 +99,7 @@ impl<'a> Agenda<'a> {
 }
 
 /// Groups the packs without a sure name. Each joins the group whose first is most like it.
-fn groups<'a>(all: &[Knowledge<'a>]) -> Vec<Group<'a>> {
+fn groups<'a>(all: &[Knowledge<'a>], crops: &Crops) -> Vec<Group<'a>> {
     let mut open = Vec::from_iter((0..all.len()).filter(|at| all[*at].is_open));
     // A good crop with equal neighbours is least likely to be a wrong box, so such sightings begin the groups.
     open.sort_by_key(|at| {
@@ -116,10 +126,15 @@ fn groups<'a>(all: &[Knowledge<'a>]) -> Vec<Group<'a>> {
         }
         let mut candidates = Vec::from_iter(votes.keys().copied());
         candidates.sort_by(|a, b| votes[b].total_cmp(&votes[a]));
-        let crops = Vec::from_iter(known().map(|pack| &pack.sighting.appearance));
+        let repeats = |(sku, vote): (&&str, &f64)| {
+            vote * (1.0 - 1.0 / (1.0 + EACH_CROP * *crops.get(sku).unwrap_or(&0) as f64))
+        };
+        let repeated =
+            votes.iter().map(repeats).sum::<f64>() / votes.values().sum::<f64>().max(members.len() as f64);
+        let appearances = Vec::from_iter(known().map(|pack| &pack.sighting.appearance));
         let is_skipped = known().any(|pack| pack.is_skipped);
         Group {
-            samples: varied(&crops, |at| at == 0)
+            samples: varied(&appearances, |at| at == 0)
                 .into_iter()
                 .map(|at| members[at])
                 .collect(),
@@ -127,7 +142,7 @@ fn groups<'a>(all: &[Knowledge<'a>]) -> Vec<Group<'a>> {
             gain: if is_skipped {
                 0.0
             } else {
-                known().map(|pack| pack.gain).sum()
+                (1.0 - repeated) * known().map(|pack| pack.gain).sum::<f64>()
             },
             candidates,
             members,
@@ -141,7 +156,7 @@ fn groups<'a>(all: &[Knowledge<'a>]) -> Vec<Group<'a>> {
 }
 
 /// A grid for each product that an answer can help. It has sure names too, because some of these are wrong.
-fn products<'a>(all: &[Knowledge<'a>], taught: &[TaughtCrop]) -> Vec<Group<'a>> {
+fn products<'a>(all: &[Knowledge<'a>], crops: &Crops) -> Vec<Group<'a>> {
     let mut likely: BTreeMap<&str, Vec<(usize, f64)>> = BTreeMap::new();
     for (at, pack) in all.iter().enumerate().filter(|(_, pack)| !pack.is_skipped) {
         for (sku, score) in pack.candidates.iter().filter(|(_, score)| **score >= LIKELY) {
@@ -149,8 +164,11 @@ fn products<'a>(all: &[Knowledge<'a>], taught: &[TaughtCrop]) -> Vec<Group<'a>> 
         }
     }
     let grid = |(sku, mut packs): (&'a str, Vec<(usize, f64)>)| {
-        let crops = taught.iter().filter(|crop| crop.sku == sku).count();
-        let gain = |(at, score): &(usize, f64)| score * all[*at].gain;
+        let crops = *crops.get(sku).unwrap_or(&0);
+        let least = if crops == 0 { FIRST_CROP } else { 0.0 };
+        let gain = |(at, score): &(usize, f64)| {
+            score * all[*at].gain.max(least * f64::from(all[*at].sighting.packs))
+        };
         packs.retain(|(at, _)| crops < CROPS_MAX || all[*at].is_open);
         packs.sort_by(|a, b| gain(b).total_cmp(&gain(a)));
         packs.truncate(GRID_MAX);

@@ -448,3 +448,33 @@ fn a_price_far_from_that_in_other_stores_is_doubted_unless_all_are() {
     assert_eq!(doubted(&["tonic=99 _12,49", "soap1=99 _2,99"]), [Price(1249)]);
     assert_eq!(doubted(&["tonic=99 _24,90", "soap1=99 _29,90"]), []);
 }
+
+#[test]
+fn among_few_pictures_a_fair_match_gives_no_brand_unless_names_were_compared() {
+    let brands = |pictured: &[&str], packs: &[&str]| {
+        let mut catalogue = catalogue();
+        for product in &mut catalogue.products {
+            product.pictures.retain(|_| pictured.contains(&&*product.sku));
+        }
+        let mut visit = Visit::default();
+        visit.photos.push(Photo {
+            job: 1,
+            task: 0,
+            uri: "file:///0.jpg".into(),
+            outcome: Outcome::Seen(photo(&[packs])),
+        });
+        let (shelves, _) = read::visit(&visit, &[&visit.photos[0]], &Index::new(catalogue));
+        shelves
+            .into_iter()
+            .flatten()
+            .flat_map(|shelf| shelf.facings)
+            .next()
+            .unwrap()
+            .brand
+    };
+    let all = ["lemon", "lime", "tonic", "cola-l", "cola-s"];
+    assert!(brands(&all, &["tonic=55"]).is_some());
+    assert!(brands(&["tonic"], &["tonic=55"]).is_none());
+    assert!(brands(&["tonic"], &["tonic=95"]).is_some());
+    assert!(brands(&["tonic"], &["tonic=55", "", "plum=60"]).is_some());
+}

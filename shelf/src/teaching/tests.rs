@@ -97,3 +97,28 @@ fn a_sure_name_is_checked_in_its_products_grid_and_is_asked_about_if_it_was_wron
         ["hot"]
     );
 }
+
+fn like(sighting: &mut Sighting, sku: &str, score: f64) {
+    sighting.candidates = vec![Match {
+        sku: sku.into(),
+        score,
+    }];
+}
+
+#[test]
+fn a_product_comes_before_groups_that_gain_less_however_many_they_are() {
+    let mut all = sightings([(1, 0, 9), (2, 0, 2), (3, 0, 2), (4, 0, 2), (5, 0, 2)]);
+    all[2..]
+        .iter_mut()
+        .for_each(|sighting| like(sighting, "hot", 0.6));
+    let agenda = Agenda::new(&Vec::from_iter(&all), &[], &[]);
+    assert_eq!((agenda.groups.len(), agenda.first_groups), (5, 1));
+}
+
+#[test]
+fn a_group_that_probably_repeats_a_taught_product_waits() {
+    let mut all = sightings([(1, 0, 4), (2, 0, 3), (3, 0, 1)]);
+    like(&mut all[0], "hot", 0.6);
+    assert_eq!(groups(&all, &[taught(&all[2], "mild")], &[]), [[0], [1]]);
+    assert_eq!(groups(&all, &[taught(&all[2], "hot")], &[]), [[1], [0]]);
+}

@@ -1,4 +1,4 @@
-// Teaching. An operator names groups of packs that look alike, and then goes product by product.
+// Teaching. An operator names groups of packs that look alike, or ticks the packs of a product.
 
 import { Problem, api } from "../common/api.js";
 import { count, counted } from "../common/format.js";

@@ -18,7 +18,7 @@ import { texts } from "./texts.js";
  */
 
 /** A name with less confidence is in doubt, in percent. */
-const SURE = 80;
+export const SURE = 80;
 /** The most packs that one correction takes. */
 export const PACKS_MAX = 100;
 /** For how long a change is repeated, and the pause in between. */

@@ -1,6 +1,7 @@
 // One panorama: its photos in their places, with marks on what was counted.
 
 import { html } from "../common/preact.js";
+import { SURE } from "./packs.js";
 import { photoOf, useSharpening } from "./photos.js";
 import { texts } from "./texts.js";
 
@@ -92,6 +93,12 @@ function Tile({ report, placed, all, scale }) {
   return image && html`${photo()}${all.length > 1 && html`<div style=${{ clipPath }}>${photo()}</div>`}`;
 }
 
+/** How a pack is drawn: filled if its brand is sure, and as an outline otherwise. @param {Facing} facing */
+export function markOf({ sku, brand, likely_brand, confidence }) {
+  if (brand && (sku || confidence >= SURE)) return "branded";
+  return brand || likely_brand ? "unsure" : "unnamed";
+}
+
 /**
  * @param {object} props
  * @param {Report} props.report
@@ -107,8 +114,11 @@ export function PanoramaView({ report, panorama, scale, colours, missing, chosen
   const shown = photos.filter((placed) => placed.shown);
   const names = new Map(report.products.map(({ sku, name }) => [sku, name]));
   const packs = () =>
-    packsIn(report, panorama).map(({ facing: { sku = "", likely_brand = "", brand = likely_brand }, points }) =>
-      html`<polygon class=${brand ? "branded" : "unnamed"} style=${{ color: colours?.get(brand) }} points=${points}><title>${names.get(sku) ?? (brand || texts.unknownPacks)}</title></polygon>`);
+    packsIn(report, panorama).map(({ facing, points }) => {
+      const [{ sku = "", likely_brand = "", brand = likely_brand }, mark] = [facing, markOf(facing)];
+      const name = (mark === "unsure" ? "? " : "") + (names.get(sku) ?? (brand || texts.unknownPacks));
+      return html`<polygon class=${mark} style=${{ color: colours?.get(brand) }} points=${points}><title>${name}</title></polygon>`;
+    });
   const others = (/** @type {PlacedPhoto} */ placed) => {
     const { gaps = [], left_out = [], displays = [] } = report.shelves[placed.photo].shelf ?? {};
     /** @type {(kind: string, boxes: Box[]) => unknown} */

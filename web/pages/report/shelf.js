@@ -5,7 +5,7 @@ import { longDate } from "../common/language.js";
 import { html, useLayoutEffect, useRef, useState } from "../common/preact.js";
 import { useLoad } from "../common/ui.js";
 import { PACKS_MAX, useChange } from "./packs.js";
-import { PanoramaView, packsIn } from "./panorama.js";
+import { PanoramaView, markOf, packsIn } from "./panorama.js";
 import { texts } from "./texts.js";
 
 /** @import { Box, Panorama, Report } from "./types.js" */
@@ -152,6 +152,7 @@ function Scene({ report, scene, showsLast, onCorrected }) {
   const hasHole = panoramas.some(({ missing }) => missing.length);
   const marks = {
     branded: [...brands].some((brand) => brand && !colours.has(brand)),
+    unsure: packs.some((facing) => markOf(facing) === "unsure"),
     unnamed: brands.has(""),
     gap: shelves.some(({ gaps }) => gaps.length),
     pin: report.actions.some(({ photo }) => panoramas.some(({ photos }) => photos.some((placed) => placed.photo === photo))),

@@ -74,7 +74,7 @@ export const texts = translated(
     counted: (packs, photos) => `${packs} ${packs === 1 ? "pack" : "packs"} on ${photos} ${photos === 1 ? "photo" : "photos"}`,
     lastWhole: "The last whole shelf",
     /** @type {Record<string, string>} */
-    mark: { branded: "Other brands", unnamed: "Unknown", gap: "Gap", pin: "Task", "left-out": "Not counted", missing: "Not photographed" },
+    mark: { branded: "Other brands", unsure: "Brand not sure", unnamed: "Unknown", gap: "Gap", pin: "Task", "left-out": "Not counted", missing: "Not photographed" },
     hasHole: "No photo shows the hatched piece.",
     inPieces: (/** @type {number} */ count) => `These ${count} pieces are not joined. If they are one shelf, a photo across each break joins them.`,
     markOther: "Mark another category",
@@ -216,7 +216,7 @@ export const texts = translated(
     },
     counted: (packs, photos) => `${packs} ${packs === 1 ? "Packung" : "Packungen"} auf ${photos} ${photos === 1 ? "Foto" : "Fotos"}`,
     lastWhole: "Das letzte ganze Regal",
-    mark: { branded: "Andere Marken", unnamed: "Unbekannt", gap: "Lücke", pin: "Aufgabe", "left-out": "Nicht gezählt", missing: "Nicht fotografiert" },
+    mark: { branded: "Andere Marken", unsure: "Marke unsicher", unnamed: "Unbekannt", gap: "Lücke", pin: "Aufgabe", "left-out": "Nicht gezählt", missing: "Nicht fotografiert" },
     hasHole: "Kein Foto zeigt das schraffierte Stück.",
     inPieces: (count) => `Diese ${count} Stücke sind nicht verbunden. Sind sie ein Regal, verbindet sie je ein Foto über die Trennstelle.`,
     markOther: "Andere Kategorie markieren",

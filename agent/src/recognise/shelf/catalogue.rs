@@ -56,6 +56,8 @@ pub struct Catalogue {
     pictures: Vec<(String, PictureKind)>,
     /// The products that have a picture.
     pictured: BTreeSet<String>,
+    /// Those that have a crop.
+    pub taught: BTreeSet<String>,
     /// `None`: the recogniser has no SigLIP.
     pub embeddings: Option<Embeddings>,
 }
@@ -86,7 +88,9 @@ impl Catalogue {
             }
             pictures.push((entry.sku, entry.kind));
         }
+        let crops = pictures.iter().filter(|(_, kind)| *kind == PictureKind::Crop);
         Ok(Self {
+            taught: crops.map(|(sku, _)| sku.clone()).collect(),
             pictured: pictures.iter().map(|(sku, _)| sku.clone()).collect(),
             embeddings: mean_pack.map(|mean| Embeddings::new(embeddings, names, mean)),
             descriptors,

@@ -4,7 +4,7 @@
 //! 2. [`describer`] turns each pack into a [`descriptor`].
 //! 3. [`catalogue`] compares it with the customer's pictures, and gives candidates. [`groups`] tells which packs look
 //!    the same. [`materials`] looks for posters and the like.
-//! 4. `shelf-large` asks SigLIP for a second [`opinion`] on the packs that are in doubt, once for each group.
+//! 4. `shelf-large` asks SigLIP for a second [`opinion`] on the packs that are in [doubt](doubts), once for each group.
 //! 5. [`prices`] reads each tag's price. [`words`] reads its text, and the packs that their picture did not settle.
 //!
 //! The result names no product. The report decides, because it knows more: prices, the planogram and other photos.
@@ -15,6 +15,7 @@ mod catalogue;
 mod colour;
 mod describer;
 mod descriptor;
+mod doubts;
 mod finder;
 mod groups;
 mod head;
@@ -31,7 +32,7 @@ use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSetting
 use serde_json::{Value, json};
 
 use super::Recogniser;
-use super::found::{Candidate, Object, fit};
+use super::found::{Candidate, Object, Word, fit};
 use super::quality::Quality;
 use super::shelf_text::ShelfText;
 use super::siglip::{self, Siglip};
@@ -39,20 +40,16 @@ use area::Area;
 use catalogue::{Catalogue, FOREIGN};
 use describer::Describer;
 use descriptor::Descriptor;
+use doubts::Contest;
 use finder::{Class, Detection, Finder};
 use materials::Materials;
 use prices::PriceReader;
 
-/// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
+/// A pack's picture settles its product if its best candidate has at least this score. Its words are then read only
+/// in a [`Contest`].
 const SETTLED: f64 = 0.7;
-/// They are read all the same if its second candidate has this score. Often one word is all that tells siblings apart.
-const RIVAL: f64 = 0.07;
-/// From this score on, SigLIP would hardly change the answer.
-const NO_OPINION_FROM: f64 = 0.93;
-/// A find with less confidence and without an equal is seldom a whole pack, so it is not worth SigLIP's time.
-const WEAK_BELOW: f32 = 0.6;
-/// SigLIP describes at most this many packs of a photo, those of the largest groups first. This bounds a photo's time.
-const OPINIONS_MAX: usize = 200;
+/// SigLIP sees one pack of a group, and that decides for all. So with SigLIP, equal packs must be this much more alike.
+const STRICTER_GROUPS: f32 = 0.03;
 
 /// Room for the gallery's digest in a result, in bytes.
 const DIGEST_BYTES: usize = 80;
@@ -147,7 +144,8 @@ impl Shelf {
         };
         let mut candidates: Vec<Vec<Candidate>> = descriptors.iter().map(candidates).collect();
         let products: Vec<Option<&str>> = candidates.iter().map(|pack| settled(pack)).collect();
-        let groups = groups::of(&descriptors, &products, self.settings.same_likeness);
+        let stricter = self.siglip.as_ref().map_or(0.0, |_| STRICTER_GROUPS);
+        let groups = groups::of(&descriptors, &products, self.settings.same_likeness + stricter);
         // A poster may show little but a pack. So a product is no material, and neither is a row of equal packs.
         let unnamed = groups
             .iter()
@@ -166,31 +164,7 @@ impl Shelf {
             .collect::<Result<Vec<_>, _>>()?;
         done(Stage::ReadTags);
 
-        let named = packs
-            .iter()
-            .zip(&candidates)
-            .filter(|(_, candidates)| settled(candidates).is_some());
-        let skipped: Vec<Area> = named.map(|(pack, _)| pack.area).chain(tags).collect();
-        // Without pictures, words are all that names a pack. Then they are worth any time.
-        let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
-        // Words on one pack count for its whole group.
-        let has_rival = |pack: &&usize| {
-            candidates[**pack]
-                .get(1)
-                .is_some_and(|second| second.score >= RIVAL)
-        };
-        let contested = Vec::from_iter(
-            groups
-                .iter()
-                .filter_map(|group| Some(packs[*group.iter().find(has_rival)?].area)),
-        );
-        words.extend(words::elsewhere(
-            &mut self.text,
-            photo,
-            &skipped,
-            &contested,
-            budget,
-        )?);
+        words.extend(self.read_packs(photo, &packs, &groups, &candidates, tags)?);
         done(Stage::ReadPacks);
 
         let described = packs.iter().zip(candidates);
@@ -224,6 +198,30 @@ impl Shelf {
         Ok(result)
     }
 
+    /// The words outside the `tags`, as far as they may decide a name.
+    fn read_packs(
+        &mut self,
+        photo: &RgbImage,
+        packs: &[Detection],
+        groups: &[Vec<usize>],
+        candidates: &[Vec<Candidate>],
+        tags: Vec<Area>,
+    ) -> Result<Vec<Word>, Failure> {
+        // Without pictures, words are all that names a pack. Then they are worth any time.
+        let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
+        if self.siglip.is_some() && budget.is_some_and(|letters| letters > 0) {
+            let contested = doubts::contested(groups, packs, candidates, Contest::CLOSE);
+            return words::on_packs(&mut self.text, photo, &contested);
+        }
+        let named = packs
+            .iter()
+            .zip(candidates)
+            .filter(|(_, candidates)| settled(candidates).is_some());
+        let skipped: Vec<Area> = named.map(|(pack, _)| pack.area).chain(tags).collect();
+        let contested = doubts::contested(groups, packs, candidates, Contest::ANY);
+        words::elsewhere(&mut self.text, photo, &skipped, &contested, budget)
+    }
+
     /// Gives new candidates to the groups of which no pack is sure. SigLIP sees the first pack of each.
     fn ask_siglip(
         &mut self,
@@ -236,18 +234,11 @@ impl Shelf {
         let (Some(siglip), Some((_, catalogue))) = (&mut self.siglip, &self.gallery) else {
             return Ok(());
         };
-        let is_sure = |pack: &usize| {
-            candidates[*pack]
-                .first()
-                .is_some_and(|best| best.score >= NO_OPINION_FROM)
-        };
-        let mut doubtful: Vec<_> = groups.iter().filter(|group| !group.iter().any(is_sure)).collect();
-        doubtful.retain(|group| group.len() > 1 || packs[group[0]].confidence >= WEAK_BELOW);
-        doubtful.sort_by_key(|group| std::cmp::Reverse(group.len()));
-        doubtful.truncate(OPINIONS_MAX);
+        let is_taught = |sku: &str| catalogue.taught.contains(sku);
+        let doubtful = doubts::for_siglip(groups, packs, candidates, Area::whole(photo), is_taught);
         let crops: Vec<_> = doubtful
             .iter()
-            .map(|group| for_siglip(photo, packs[group[0]].area))
+            .map(|group| cut_for_siglip(photo, packs[group[0]].area))
             .collect();
         for (group, embedding) in doubtful
             .into_iter()
@@ -263,7 +254,7 @@ impl Shelf {
     }
 }
 
-fn for_siglip(picture: &RgbImage, area: Area) -> RgbImage {
+fn cut_for_siglip(picture: &RgbImage, area: Area) -> RgbImage {
     area.cut(picture, siglip::SIDE, siglip::SIDE, Resize::Bicubic)
 }
 
@@ -285,7 +276,7 @@ impl Recogniser for Shelf {
         };
         let mut bytes = self.describer.describe(picture, area)?.to_bytes();
         if let Some(siglip) = &mut self.siglip {
-            bytes.extend(siglip.describe(&[for_siglip(picture, area)], 0)?[0].to_bytes());
+            bytes.extend(siglip.describe(&[cut_for_siglip(picture, area)], 0)?[0].to_bytes());
         }
         Ok(bytes)
     }

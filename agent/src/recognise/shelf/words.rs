@@ -1,7 +1,8 @@
 //! Reads the words on price tags and packs.
 //!
 //! The print on a tag is too small for the text detector at the scale of a whole photo. So the tags are cut out of the
-//! full photo, enlarged, and laid side by side on sheets, which the detector reads at once.
+//! full photo, enlarged, and laid side by side on sheets, which the detector reads at once. A sheet with a few packs also
+//! takes less time than the photo.
 
 use image::{Rgb, RgbImage, imageops};
 use rebound_agent_protocol::frame::Failure;
@@ -14,19 +15,35 @@ use crate::recognise::shelf_text::geometry::Rectangle;
 
 /// The width and the greatest height of a sheet, in pixels. The detector takes such a sheet without scaling it.
 const SHEET_SIDE: u32 = 1280;
-/// The height of a row of tags on a sheet, and the space around each tag, in pixels.
-const ROW_HEIGHT: u32 = 96;
+/// The space around each cut, in pixels.
 const SPACE: u32 = 8;
 /// A tag is cut out with a margin of this share of its height, because its box may cut a digit.
 const MARGIN: f32 = 0.08;
-/// Maximum number of tags that are read on one photo. The surest come first.
-const MAX_TAGS: usize = 120;
-/// Maximum number of lines to read on each tag, the tallest first.
-const LINES_OF_TAG: usize = 3;
+const TAGS: Layout = Layout {
+    row_height: 96,
+    cuts_max: 120,
+    lines: 3,
+};
+const PACKS: Layout = Layout {
+    row_height: 224,
+    cuts_max: 16,
+    lines: 4,
+};
 /// Nobody can read a line that is lower than this, in pixels of the photo.
 const MIN_LINE_HEIGHT: f32 = 7.0;
 
-/// A tag on a sheet.
+/// How one kind of thing is read.
+#[derive(Clone, Copy)]
+struct Layout {
+    /// In pixels.
+    row_height: u32,
+    /// How many of them are read on one photo at most.
+    cuts_max: usize,
+    /// How many lines are read on each, the tallest first.
+    lines: usize,
+}
+
+/// A cut on a sheet.
 #[derive(Clone, Copy, Debug)]
 struct Placed {
     on_photo: Area,
@@ -43,17 +60,17 @@ impl Placed {
     }
 }
 
-/// Lays tags out in rows on as many sheets as they need.
-fn laid_out(tags: impl Iterator<Item = Area>) -> Vec<Vec<Placed>> {
+/// Lays cuts out in rows on as many sheets as they need.
+fn laid_out(cuts: impl Iterator<Item = Area>, row_height: u32) -> Vec<Vec<Placed>> {
     let mut sheets: Vec<Vec<Placed>> = Vec::new();
     let (mut x, mut y) = (SHEET_SIDE, SHEET_SIDE);
-    let height = ROW_HEIGHT - 2 * SPACE;
-    for on_photo in tags {
+    let height = row_height - 2 * SPACE;
+    for on_photo in cuts {
         let width = ((height as f32 * on_photo.width() / on_photo.height()) as u32).clamp(1, SHEET_SIDE / 2);
         if x + width + 2 * SPACE > SHEET_SIDE {
-            (x, y) = (0, y + ROW_HEIGHT);
+            (x, y) = (0, y + row_height);
         }
-        if y + ROW_HEIGHT > SHEET_SIDE {
+        if y + row_height > SHEET_SIDE {
             sheets.push(Vec::new());
             y = 0;
         }
@@ -69,31 +86,48 @@ fn laid_out(tags: impl Iterator<Item = Area>) -> Vec<Vec<Placed>> {
 
 /// The largest words on each tag, in pixels of the photo.
 pub fn on_tags(text: &mut ShelfText, photo: &RgbImage, tags: &[Area]) -> Result<Vec<Word>, Failure> {
-    let tags = tags
-        .iter()
-        .filter(|tag| tag.height() >= MIN_LINE_HEIGHT)
-        .take(MAX_TAGS);
+    let tags = tags.iter().filter(|tag| tag.height() >= MIN_LINE_HEIGHT);
+    on_sheets(
+        text,
+        photo,
+        tags.map(|tag| tag.grown(tag.height() * MARGIN)),
+        TAGS,
+    )
+}
+
+/// The largest words on these packs, in pixels of the photo.
+pub fn on_packs(text: &mut ShelfText, photo: &RgbImage, packs: &[Area]) -> Result<Vec<Word>, Failure> {
+    on_sheets(text, photo, packs.iter().copied(), PACKS)
+}
+
+fn on_sheets(
+    text: &mut ShelfText,
+    photo: &RgbImage,
+    cuts: impl Iterator<Item = Area>,
+    layout: Layout,
+) -> Result<Vec<Word>, Failure> {
+    let cuts = cuts.take(layout.cuts_max).map(|cut| cut.snapped(photo));
     let mut words = Vec::new();
-    for placed in laid_out(tags.map(|tag| tag.grown(tag.height() * MARGIN).snapped(photo))) {
-        let bottom = placed.last().map_or(0, |tag| tag.on_sheet.0[3] as u32);
+    for placed in laid_out(cuts, layout.row_height) {
+        let bottom = placed.last().map_or(0, |cut| cut.on_sheet.0[3] as u32);
         let mut sheet = RgbImage::from_pixel(SHEET_SIDE, bottom + SPACE, Rgb([128; 3]));
         for Placed { on_photo, on_sheet } in &placed {
-            let tag = on_photo.cut(
+            let cut = on_photo.cut(
                 photo,
                 on_sheet.width() as u32,
                 on_sheet.height() as u32,
                 Resize::Bicubic,
             );
-            imageops::replace(&mut sheet, &tag, on_sheet.0[0] as i64, on_sheet.0[1] as i64);
+            imageops::replace(&mut sheet, &cut, on_sheet.0[0] as i64, on_sheet.0[1] as i64);
         }
         let lines = tallest_first(text.lines(&sheet)?);
-        for tag in &placed {
-            let least = MIN_LINE_HEIGHT * tag.on_sheet.height() / tag.on_photo.height();
+        for cut in &placed {
+            let least = MIN_LINE_HEIGHT * cut.on_sheet.height() / cut.on_photo.height();
             let own = lines
                 .iter()
-                .filter(|line| tag.on_sheet.contains(line.centre()) && line.height() >= least);
-            for mut word in text.read(&sheet, own.take(LINES_OF_TAG).copied(), None)? {
-                word.corners = word.corners.map(|corner| tag.back(corner));
+                .filter(|line| cut.on_sheet.contains(line.centre()) && line.height() >= least);
+            for mut word in text.read(&sheet, own.take(layout.lines).copied(), None)? {
+                word.corners = word.corners.map(|corner| cut.back(corner));
                 words.push(word);
             }
         }
@@ -132,9 +166,9 @@ mod tests {
 
     #[test]
     fn tags_of_any_shape_lie_apart_on_their_sheets_and_lead_back_to_the_photo() {
-        let tags = (0..MAX_TAGS).map(|at| Area([100.0, 50.0, 101.0 + (at * at % 400) as f32, 70.0]));
-        let sheets = laid_out(tags);
-        assert_eq!(sheets.iter().map(Vec::len).sum::<usize>(), MAX_TAGS);
+        let tags = (0..TAGS.cuts_max).map(|at| Area([100.0, 50.0, 101.0 + (at * at % 400) as f32, 70.0]));
+        let sheets = laid_out(tags, TAGS.row_height);
+        assert_eq!(sheets.iter().map(Vec::len).sum::<usize>(), TAGS.cuts_max);
         assert!(sheets.len() > 1);
         let whole = Area([0.0, 0.0, SHEET_SIDE as f32, SHEET_SIDE as f32]);
         for sheet in sheets {
