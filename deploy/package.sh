@@ -142,7 +142,7 @@ done < <(cd "$HERE" && grep -RLF --include='*.'{toml,csv,gz,md} '"../../' scenar
 python3 "$HERE/deploy/manual.py" "$own/docs"
 mkdir -p "$root/usr/share/doc/rebound"
 ln -s ../../../../opt/rebound/docs "$root/usr/share/doc/rebound/manual"
-for licence in "$HERE"/web/pages/vendor/*.LICENSE; do
+for licence in "$HERE"/web/pages/*/*.LICENSE; do
   install -m 0644 "$licence" "$own/licenses/LICENSE-$(basename "$licence" .LICENSE)"
 done
 install -D -m 0644 -t "$root/usr/lib/systemd/system" "$HERE"/deploy/systemd/*.service

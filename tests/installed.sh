@@ -17,6 +17,7 @@ as_user='chroot --userspec=nobody:nogroup "$1" env -i -C /tmp HOME=/tmp PATH=/us
 unshare --mount mmdebstrap --variant=apt --format=null --include=ca-certificates --dpkgopt=force-unsafe-io \
   --customize-hook='cp "$DEB" "$1/tmp/rebound.deb" && chroot "$1" dpkg --install /tmp/rebound.deb' \
   --customize-hook='grep -q "^raft " "$1/opt/rebound/licenses/NOTICES-crates.txt"' \
+  --customize-hook='test -s "$1/opt/rebound/licenses/LICENSE-land"' \
   --customize-hook="$as_user rebound demo" \
   --customize-hook="$as_user rebound sim run /opt/rebound/scenarios/eu-west-1-2025.toml" \
   --verbose bookworm /dev/null
