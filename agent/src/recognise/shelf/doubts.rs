@@ -10,8 +10,9 @@ use crate::recognise::found::Candidate;
 const SURE: f64 = 0.8;
 /// The same for a product that has a crop. SigLIP helps most where a pack shot and the shelf differ.
 const SURE_IF_TAUGHT: f64 = 0.6;
-/// A find with less confidence and without an equal is seldom a whole pack.
-const WEAK_BELOW: f32 = 0.7;
+/// A find with less confidence and without an equal is seldom a whole pack. From here on it counts in the shares, so it needs
+/// a brand.
+const WEAK_BELOW: f32 = 0.6;
 /// The photo's edge cuts off a pack that comes this near to it, in pixels.
 const AT_EDGE: f32 = 3.0;
 /// SigLIP describes at most this many packs of a photo. This bounds a photo's time.
