@@ -4,6 +4,7 @@ import csv
 import datetime
 import json
 import random
+import re
 from io import BytesIO
 
 import pytest
@@ -49,6 +50,36 @@ def test_a_part_of_the_picture_is_marked_as_another_category_and_small_photos_co
     with desktop.expect_response(photos[0].url.split("?")[0]):
         tap(desktop, "Larger")
     step(desktop, "other-category")
+
+
+def test_a_brand_in_doubt_is_only_outlined(team, desktop, step):
+    photo, seen = team.shelf(AISLE), json.loads(team.seen.read_text())
+    for pack in seen["objects"][10:]:
+        pack |= {"class": "product", "candidates": [{"sku": "rival", "score": 0.3}]}
+    team.seen.write_text(json.dumps(seen))
+    visit = team.client("rep").open_visit("101", id="a")
+    visit.upload(photo)
+    visit.done()
+    visit.report()
+    sign_in(desktop, team.cluster, team.environment, "view=share&visit=a", "operator")
+    expect(desktop.locator(".panorama .branded")).to_have_count(10)
+    expect(desktop.locator(".panorama .unsure")).to_have_count(10)
+    expect(desktop.locator(".marks")).to_contain_text("Brand not sure")
+    step(desktop, "brand-in-doubt")
+
+
+def test_a_report_on_a_slow_line_is_shown_although_the_visit_has_changed_meanwhile(team, phone):
+    first, held = team.visit("a", "101", (RIVALS, None)), []
+    phone.context.route(re.compile(r"/report\?"), lambda route: held.append(route))
+    with phone.expect_request(re.compile(r"/report\?")):
+        open_as_rep(phone, team, "a")
+    Visit(team.client("rep"), "a").upload(team.shelf(RIVALS, 60))
+    expect(phone.locator(".tiles [data-state=good]")).to_have_count(2)
+    [route] = held
+    with phone.expect_request(re.compile(r"/report\?")):
+        route.fulfill(json=first)
+    expect(phone.locator(".report")).to_have_attribute("data-revision", "1")
+    phone.context.unroute_all(behavior="ignoreErrors")
 
 
 def test_her_word_and_unread_prices_stay_visible(team, desktop, tmp_path):

@@ -1,6 +1,8 @@
 // Reads from the server, and from the copies on the phone while there is no network.
 
+import { Problem } from "../common/api.js";
 import { now } from "../common/clock.js";
+import { useRef } from "../common/preact.js";
 import { access, person } from "../common/session.js";
 import { transact } from "../common/storage.js";
 import { useLoad } from "../common/ui.js";
@@ -44,21 +46,29 @@ export async function forgetOld() {
  * Loads a value. Until it has come, the value is the last one that came. A refusal deletes that copy.
  * @template T
  * @param {string | undefined} key
- * @param {unknown} version The value is loaded again when this changes.
+ * @param {unknown} version The value is loaded again when this changes. A load that is under way ends first, because a
+ * slow line would otherwise bring nothing for as long as changes come.
  * @param {() => Promise<T>} load
- * @returns {{value?: T, problem?: import("../common/api.js").Problem}}
+ * @returns {{value?: T, problem?: Problem}}
  */
 export function useCopy(key, version, load) {
   const copy = useLoad(async () => key && recall(key), [key]);
+  const asked = useRef({ version, isLoading: false }).current;
+  if (!asked.isLoading) asked.version = version;
   const { value, problem } = useLoad(async () => {
     if (!key) return undefined;
-    const value = await load().catch(async (problem) => {
-      if (problem.isRefusal) await forget(key).then(copy.reload);
+    asked.isLoading = true;
+    try {
+      const value = await load();
+      remember(key, value);
+      return value;
+    } catch (problem) {
+      if (Problem.from(problem).isRefusal) await forget(key).then(copy.reload);
       throw problem;
-    });
-    remember(key, value);
-    return value;
-  }, [key, version]);
+    } finally {
+      asked.isLoading = false;
+    }
+  }, [key, asked.version]);
   return { value: value ?? (problem && !problem.isTemporary ? undefined : copy.value), problem };
 }
 
