@@ -6,6 +6,9 @@
 //! where it would change nothing. If several unanswered calls have the same question, the search lets them take effect
 //! only in the order in which they began. Otherwise a client that keeps retrying an unanswered call would create too
 //! many orders to try.
+//!
+//! A read that fits and changes nothing comes next, and the search tries no later place for it. Otherwise the reads that a
+//! paused server answers at once would be tried in all their subsets.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +32,9 @@ pub trait Sequential {
     /// differently. For a call without an answer, returns the state after the call took effect.
     fn step(&self, state: &Self::State, ask: &Self::Op, answer: Option<&Self::Answer>)
     -> Option<Self::State>;
+
+    /// Whether such a call only looks. If it leaves one state as it is, it must leave each later one so too, or not fit.
+    fn is_read(&self, ask: &Self::Op) -> bool;
 }
 
 /// One call of a client. `from` and `end` are logical times: values of one counter that all calls share.
@@ -127,7 +133,7 @@ struct Frame<S> {
 impl<M: Sequential> Search<'_, M> {
     fn run(&mut self) -> Verdict {
         let begin = self.model.begin();
-        let candidates = self.candidates();
+        let candidates = self.candidates(&begin);
         let mut places = vec![Frame {
             state: begin,
             candidates,
@@ -169,7 +175,7 @@ impl<M: Sequential> Search<'_, M> {
                 continue;
             }
             path.push(at);
-            let candidates = self.candidates();
+            let candidates = self.candidates(&state);
             places.push(Frame {
                 state,
                 candidates,
@@ -179,7 +185,7 @@ impl<M: Sequential> Search<'_, M> {
     }
 
     /// Calls that may come next in the order: those that began before any other remaining call ended.
-    fn candidates(&self) -> Vec<usize> {
+    fn candidates(&self, state: &M::State) -> Vec<usize> {
         let (mut first_end, mut may) = (u64::MAX, Vec::new());
         for at in &self.left {
             let call = self.calls[*at];
@@ -191,7 +197,17 @@ impl<M: Sequential> Search<'_, M> {
             may.push(*at);
         }
         may.retain(|at| self.calls[*at].from < first_end);
-        may
+        let changes_nothing = |at: &&usize| {
+            let Call { op, end, .. } = self.calls[**at];
+            let fits = |(_, answer): &(u64, M::Answer)| {
+                self.model.step(state, op, Some(answer)).as_ref() == Some(state)
+            };
+            self.model.is_read(op) && end.as_ref().is_some_and(fits)
+        };
+        match may.iter().find(changes_nothing) {
+            Some(read) => vec![*read],
+            None => may,
+        }
     }
 
     fn take(&mut self, at: usize) {
@@ -238,6 +254,10 @@ mod tests {
                 Op::Write(value) => Some(*value),
                 Op::Read => answer.is_none_or(|seen| seen == state).then_some(*state),
             }
+        }
+
+        fn is_read(&self, op: &Op) -> bool {
+            *op == Op::Read
         }
     }
 
@@ -316,6 +336,24 @@ mod tests {
         assert!(verdict(&calls), "each was written as often as it was read anew");
         calls.push(read(400, 401, 7));
         assert!(!verdict(&calls), "but not once more");
+    }
+
+    #[test]
+    fn many_reads_at_once_are_few_orders() {
+        let mut calls = vec![write(0, Some(100), 7)];
+        calls.extend((1..60).map(|at| read(at, 100 + at, at as u32 % 2 * 7)));
+        assert!(verdict(&calls));
+        calls.push(read(200, 201, 0));
+        assert_eq!(check(&Register, &calls), Verdict::Not { explained: 60 });
+    }
+
+    #[test]
+    fn a_write_of_the_same_value_may_still_count_later() {
+        assert!(verdict(&[
+            write(1, Some(9), 0),
+            write(2, Some(3), 7),
+            read(10, 11, 0)
+        ]));
     }
 
     #[test]

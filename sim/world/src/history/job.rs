@@ -150,6 +150,10 @@ impl Sequential for Job {
             _ => None,
         }
     }
+
+    fn is_read(&self, op: &Op) -> bool {
+        *op == Op::Get
+    }
 }
 
 impl Job {
