@@ -188,7 +188,9 @@ def test_the_next_visit_does_not_repeat_a_corrected_mistake_on_real_shelves(
     wrong = visit(rep, first)
     assert facings(wrong, sku) > 1
     open_as_rep(phone, team, wrong.id)
+    phone.get_by_role("button", name="How this is counted").first.click()
     expect(phone.get_by_text("These figures may be too high")).to_be_visible()
+    phone.keyboard.press("Escape")
     phone.get_by_role("heading", name="All named products").click()
     for name in [next(one[1] for one in products if one[0] == sku), "Pack 1", "Not in our catalogue", "Also these"]:
         tap(phone, name)

@@ -396,9 +396,12 @@ async fn ended(cluster: &mut LocalCluster, clock: MarketClock, until: Time) -> R
         }
         cluster.check_alive()?;
         if clock.now() > latest || Instant::now() > really {
+            let what = match open {
+                Some(open) => format!("{open} photos and jobs had not ended"),
+                None => "no leader answered".to_owned(),
+            };
             return Err(Failure::timeout(format!(
-                "{} photos and jobs had not ended long after the last photo",
-                open.unwrap_or_default()
+                "{what} long after the last photo: if the processors were busy, choose a lower --speedup"
             )));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
