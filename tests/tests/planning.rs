@@ -179,9 +179,6 @@ fn a_run_is_replayed_without_a_difference_and_its_bill_is_right() {
             "--speedup",
             "60",
             "--loose",
-            // Slower photos would need hundreds of agents, and two cores cannot start these within their boot time.
-            "--photo-seconds",
-            "1",
             // Use one server: photos that arrive during an election would be missing from the recording.
             "--servers",
             "1",

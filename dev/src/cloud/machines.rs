@@ -155,9 +155,10 @@ impl LocalCloud {
         let (cloud, id, mut stop) = (self.clone(), id.clone(), self.stop.clone());
         tokio::spawn(async move {
             tokio::select! {
-                () = cloud.clock.reach(boots) => cloud.boot(&id, &pool, boots),
-                _ = stop.wait_for(|stop| *stop) => {}
+                () = cloud.clock.reach(boots) => {}
+                _ = stop.wait_for(|stop| *stop) => return,
             }
+            cloud.boot(&id, &pool, boots).await;
         });
     }
 
@@ -207,18 +208,19 @@ impl LocalCloud {
             }
             if !booted && boots <= now {
                 booted = true;
-                self.boot(&id, &pool, boots);
+                self.boot(&id, &pool, boots).await;
             }
         }
     }
 
-    fn boot(&self, id: &InstanceId, pool: &Pool, planned: Time) {
+    async fn boot(&self, id: &InstanceId, pool: &Pool, planned: Time) {
+        let _turn = self.starting.lock().await;
         let runs = {
             // Do nothing for a machine that was stopped or ended meanwhile, or whose agent already runs.
             let inside = self.lock();
             let on = inside.sim.instances.get(id).filter(|one| one.is_on());
             let booted = inside.hosts.get(id).is_some_and(|host| host.agent.is_some());
-            match on.filter(|_| !booted) {
+            match on.filter(|_| !booted && !*self.stop.borrow()) {
                 Some(one) => one.runs,
                 None => return,
             }

@@ -152,6 +152,9 @@ pub struct LocalCloud {
     /// Intercepts launch calls, so that the leader can be killed in the middle of one. Set only with
     /// `--kill-at-launches`.
     pub(crate) trap: Option<Trap>,
+    /// Held while an agent starts, which blocks a thread. The other threads stay free to answer as the metadata service,
+    /// without which no agent of a large wave can join.
+    starting: Arc<tokio::sync::Mutex<()>>,
     address: SocketAddr,
 }
 
@@ -199,6 +202,7 @@ impl RunningCloud {
             clock,
             stop: stopped,
             trap,
+            starting: Arc::default(),
             address,
         };
         let tasks = vec![
