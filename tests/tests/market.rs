@@ -294,6 +294,11 @@ fn a_market_that_cannot_be_played_is_refused() {
     refused(&["--hours", "0"], "--hours");
     refused(&["--from", "2031-01-01"], "--from");
     refused(&["--deadline", "0s"], "--deadline");
+    // It also names an option that a market does not use, even with its default value.
+    refused(
+        &["--hours", "0", "--burst=240"],
+        "--burst has no effect with --market",
+    );
     std::fs::write(&file, market().replace("0.5", "-0.5")).expect("written");
     refused(&[], ":2: usd_per_hour");
 }

@@ -1,4 +1,4 @@
-//! Finds options that have no effect, because another option that they need is missing.
+//! Finds options that have no effect, mostly because another option that they need is missing.
 //!
 //! clap usually refuses such a command line. But it accepts it if the missing option conflicts with a given one, as in
 //! `submit --detach --wait-timeout 1m`. Scripts may have such lines, so the command only says what it ignores.
@@ -7,8 +7,26 @@ use clap::Command;
 use clap::builder::Resettable::Reset;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
+use crate::output::Out;
+use crate::program;
+
+/// Says that each of the `unused` options has no effect `when`, if the user typed it. Its value may be the default.
+pub fn note_typed(out: &mut Out, unused: &[&str], when: &str) {
+    let words = Vec::from_iter(program::words());
+    for option in options(&words).filter(|option| unused.contains(option)) {
+        out.note(&format!("--{option} has no effect {when}"));
+    }
+}
+
+/// The long options in a command line, without their dashes.
+fn options(words: &[String]) -> impl Iterator<Item = &str> {
+    words
+        .iter()
+        .filter_map(|word| word.strip_prefix("--")?.split('=').next())
+}
+
 /// A note for each ignored option in `words`, a command line that `program` accepts.
-pub fn notes(program: impl Fn() -> Command, words: &[String]) -> Vec<String> {
+pub(crate) fn notes(program: impl Fn() -> Command, words: &[String]) -> Vec<String> {
     let missing = |option: Option<&str>| {
         let error = strict(program(), option).try_get_matches_from(words).err()?;
         match (error.kind(), error.get(ContextKind::InvalidArg)?) {
@@ -16,10 +34,7 @@ pub fn notes(program: impl Fn() -> Command, words: &[String]) -> Vec<String> {
             _ => None,
         }
     };
-    let options = words
-        .iter()
-        .filter_map(|word| word.strip_prefix("--")?.split('=').next());
-    if options.clone().next().is_none() || missing(None).is_none() {
+    if options(words).next().is_none() || missing(None).is_none() {
         return Vec::new();
     }
     let note = |option| {
@@ -28,7 +43,7 @@ pub fn notes(program: impl Fn() -> Command, words: &[String]) -> Vec<String> {
             missing(Some(option))?
         ))
     };
-    options.filter_map(note).collect()
+    options(words).filter_map(note).collect()
 }
 
 /// The command without conflicts, so that clap excuses no missing option. With `option`, only its needs count.

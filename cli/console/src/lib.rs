@@ -5,7 +5,7 @@
 
 pub mod context;
 pub mod exit;
-mod ignored;
+pub mod ignored;
 pub mod limits;
 pub mod login;
 pub mod output;

@@ -122,7 +122,7 @@ pub fn bad_command_line(program: &str, error: &clap::Error) -> ExitCode {
 }
 
 /// The words of the command line, with the program's name first.
-fn words() -> impl Iterator<Item = String> {
+pub(crate) fn words() -> impl Iterator<Item = String> {
     std::env::args_os().map(|arg| arg.to_string_lossy().into_owned())
 }
 

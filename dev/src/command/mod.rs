@@ -21,6 +21,7 @@ use std::time::Duration;
 use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
+use rebound_console::ignored;
 use rebound_console::output::counted;
 use rebound_console::photo::{ENDINGS, is_photo};
 use rebound_console::plant::PlantArgs;
@@ -49,9 +50,18 @@ const PHOTO_TIMEOUT_US: u64 = 300_000_000;
 /// Timeout of two waits: for the cluster to become idle, and for it to elect its first leader.
 const QUIET_WITHIN: Duration = Duration::from_secs(120);
 
-/// The defaults of `--workers` and `--burst`.
-const WORKERS: u64 = 2;
-const BURST: u64 = 240;
+/// The options that only a cluster without a market uses. A market brings its own photos and machines.
+const NOT_FOR_MARKET: [&str; 9] = [
+    "workers",
+    "slots",
+    "photos",
+    "recogniser",
+    "burst",
+    "kill-leader",
+    "kill-worker",
+    "kill-follower",
+    "compact-every",
+];
 
 /// Options of `rebound dev`.
 #[derive(Clone, Debug, Args)]
@@ -60,7 +70,7 @@ pub struct DevArgs {
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub servers: u64,
     /// Number of agents
-    #[arg(long, value_name = "N", default_value_t = WORKERS)]
+    #[arg(long, value_name = "N", default_value_t = 2)]
     pub workers: u64,
     /// Photos that one agent works on at the same time
     #[arg(long, value_name = "N", default_value_t = 1)]
@@ -75,7 +85,7 @@ pub struct DevArgs {
     #[arg(long, value_name = "DIR", env = "REBOUND_RECOGNISERS")]
     pub recognisers: Option<PathBuf>,
     /// Number of photos, submitted in jobs of 12; 0 submits nothing and keeps the cluster running until interrupted
-    #[arg(long, value_name = "N", default_value_t = BURST)]
+    #[arg(long, value_name = "N", default_value_t = 240)]
     pub burst: u64,
     /// Kill the leader once this percentage of the results is recorded
     #[arg(long, value_name = "PERCENT")]
@@ -123,31 +133,11 @@ pub struct DevArgs {
     pub live: market::LiveArgs,
 }
 
-/// The given options that only a cluster without a market uses. A market brings its own photos and machines.
-fn unused_with_market(args: &DevArgs) -> impl Iterator<Item = &'static str> {
-    let options = [
-        ("--workers", args.workers != WORKERS),
-        ("--slots", args.slots != 1),
-        ("--photos", args.photos.is_some()),
-        ("--recogniser", args.recogniser != "noop"),
-        ("--burst", args.burst != BURST),
-        ("--kill-leader", args.kill_leader.is_some()),
-        ("--kill-worker", args.kill_worker.is_some()),
-        ("--kill-follower", args.kill_follower.is_some()),
-        ("--compact-every", args.compact_every.is_some()),
-    ];
-    options
-        .into_iter()
-        .filter_map(|(name, is_given)| is_given.then_some(name))
-}
-
 /// Runs `rebound dev`.
 pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
     if let Some(path) = args.market.market.clone() {
         check_servers(&args)?;
-        for option in unused_with_market(&args) {
-            ctx.out.note(&format!("{option} has no effect with --market"));
-        }
+        ignored::note_typed(&mut ctx.out, &NOT_FOR_MARKET, "with --market");
         return market::run(ctx, &args, &path).await;
     }
     check(&args)?;
@@ -509,24 +499,7 @@ fn photos(ctx: &mut Context, named: Option<&Path>, burst: u64, data: &Path) -> R
 
 #[cfg(test)]
 mod tests {
-    use clap::{Command, FromArgMatches};
-
     use super::*;
-
-    #[test]
-    fn options_that_a_market_does_not_use_are_named() {
-        let unused = |line: &str| {
-            let given = DevArgs::augment_args(Command::new("dev")).get_matches_from(line.split(' '));
-            Vec::from_iter(unused_with_market(
-                &DevArgs::from_arg_matches(&given).expect(line),
-            ))
-        };
-        assert_eq!(unused("dev --market generated:modern --servers 1"), [""; 0]);
-        assert_eq!(
-            unused("dev --market generated:modern --burst 9 --kill-leader 50"),
-            ["--burst", "--kill-leader"]
-        );
-    }
 
     #[test]
     fn recognisers_are_found_from_a_program_that_was_built_in_a_clone() {
