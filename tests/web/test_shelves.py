@@ -82,6 +82,19 @@ def test_a_report_on_a_slow_line_is_shown_although_the_visit_has_changed_meanwhi
     phone.context.unroute_all(behavior="ignoreErrors")
 
 
+def test_what_her_photos_cover_is_shown_on_a_slow_line_although_the_visit_has_changed_meanwhile(team, phone):
+    visit, held = team.client("rep").open_visit("101", id="a"), []
+    visit.upload(team.shelf(RIVALS))
+    phone.context.route(re.compile(r"/report\?"), lambda route: held.append(route))
+    with phone.expect_request(re.compile(r"/report\?")):
+        open_as_rep(phone, team, "a")
+    visit.upload(team.shelf(RIVALS, 60))
+    expect(phone.locator(".tiles [data-state=good]")).to_have_count(2)
+    held[0].continue_()
+    expect(phone.locator(".coverage")).to_be_attached()
+    phone.context.unroute_all(behavior="ignoreErrors")
+
+
 def test_her_word_and_unread_prices_stay_visible(team, desktop, tmp_path):
     prices = write(tmp_path / "prices.csv", [["sku", "price"], *([sku, "1.99"] for sku in OURS)])
     team.run("catalogue", "import", prices)

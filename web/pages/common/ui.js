@@ -12,12 +12,16 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from "./preact.js"
  * @template T
  * @param {() => Promise<T>} load
  * @param {unknown[]} inputs
+ * @param {unknown} [version] The value is also loaded again when this changes. But a load that is under way ends first,
+ * because a slow line would otherwise bring nothing for as long as changes come.
  * @returns {{value?: T, problem?: Problem, isLoading: boolean, reload: () => void}}
  */
-export function useLoad(load, inputs) {
+export function useLoad(load, inputs, version) {
   const [state, setState] = useState(/** @type {{value?: T, problem?: Problem, isLoading: boolean}} */ ({ isLoading: true }));
   const [round, setRound] = useState(0);
   const reload = () => setRound((round) => round + 1);
+  const asked = useRef(version);
+  if (!state.isLoading) asked.current = version;
   useEffect(() => {
     let isCurrent = true;
     let timer = 0;
@@ -35,7 +39,7 @@ export function useLoad(load, inputs) {
       isCurrent = false;
       clearTimeout(timer);
     };
-  }, [...inputs, round]);
+  }, [...inputs, asked.current, round]);
   return { ...state, reload };
 }
 

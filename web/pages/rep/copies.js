@@ -2,7 +2,6 @@
 
 import { Problem } from "../common/api.js";
 import { now } from "../common/clock.js";
-import { useRef } from "../common/preact.js";
 import { access, person } from "../common/session.js";
 import { transact } from "../common/storage.js";
 import { useLoad } from "../common/ui.js";
@@ -46,18 +45,14 @@ export async function forgetOld() {
  * Loads a value. Until it has come, the value is the last one that came. A refusal deletes that copy.
  * @template T
  * @param {string | undefined} key
- * @param {unknown} version The value is loaded again when this changes. A load that is under way ends first, because a
- * slow line would otherwise bring nothing for as long as changes come.
+ * @param {unknown} version As for `useLoad`.
  * @param {() => Promise<T>} load
  * @returns {{value?: T, problem?: Problem}}
  */
 export function useCopy(key, version, load) {
   const copy = useLoad(async () => key && recall(key), [key]);
-  const asked = useRef({ version, isLoading: false }).current;
-  if (!asked.isLoading) asked.version = version;
-  const { value, problem } = useLoad(async () => {
+  const loadAndKeep = async () => {
     if (!key) return undefined;
-    asked.isLoading = true;
     try {
       const value = await load();
       remember(key, value);
@@ -65,10 +60,9 @@ export function useCopy(key, version, load) {
     } catch (problem) {
       if (Problem.from(problem).isRefusal) await forget(key).then(copy.reload);
       throw problem;
-    } finally {
-      asked.isLoading = false;
     }
-  }, [key, asked.version]);
+  };
+  const { value, problem } = useLoad(loadAndKeep, [key], version);
   return { value: value ?? (problem && !problem.isTemporary ? undefined : copy.value), problem };
 }
 

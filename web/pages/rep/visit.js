@@ -79,7 +79,7 @@ export function Visit({ id }) {
   const settled = useRef("");
   if (state && !unsettled.length) settled.current = photos.some((photo) => photo.state === "good") ? state.version : "";
   const loadProgress = async () => (settled.current && !isDone ? loadReport() : undefined);
-  const { value: progress } = useLoad(loadProgress, [settled.current, isDone]);
+  const { value: progress } = useLoad(loadProgress, [!settled.current, isDone], settled.current);
   // A phone may load the page again while its camera is open.
   const scene = chosenScene ?? photos.filter((photo) => photo.scene !== "close-up").at(-1)?.scene ?? "";
 
