@@ -86,6 +86,6 @@ fn thin<'a>(index: &Index, visit: &Visit, pictures: &[&Belief<'a>]) -> BTreeMap<
 }
 
 /// 0 up to `from`, 1 from `to` on, and a straight line between.
-fn ramp(value: f64, (from, to): (f64, f64)) -> f64 {
+pub(crate) fn ramp(value: f64, (from, to): (f64, f64)) -> f64 {
     ((value - from) / (to - from)).clamp(0.0, 1.0)
 }

@@ -11,7 +11,8 @@ use crate::shelf::{Facing, Gap, Shelf, Tag};
 
 /// Two gaps are one if less than this fraction of the smaller width lies between them, and no pack.
 const PIECES: f64 = 0.5;
-/// A find of a pack is weak if the detector's confidence is below this.
+/// A find of a pack is weak if the detector's confidence is below this. The agent's `shelf/doubts.rs` has the same
+/// bound, so that SigLIP sees each pack that counts.
 const WEAK_BELOW: f64 = 0.6;
 
 /// Adds the scene's packs, tags and gaps to `shelf`, and returns what names the packs. The facings have no names and

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::sighting::{ALIKE, Sighting, UNRELATED};
 use super::{Mark, TaughtCrop};
 use crate::correction::Place;
+use crate::naming::ramp;
 
 /// An answer also holds for packs of this likeness, unless one that contradicts it is within [`LEAD`] of that.
 const SURE: f32 = 0.74;
@@ -95,8 +96,7 @@ impl<'a> Knowledge<'a> {
         let is_disputed = near
             .iter()
             .any(|(other, claim)| claim.is != (claim.sku == sku) && other + LEAD > likeness);
-        let closeness =
-            |likeness: f32| f64::from((likeness - UNRELATED) / (ALIKE - UNRELATED)).clamp(0.0, 1.0);
+        let closeness = |likeness: f32| ramp(likeness.into(), (UNRELATED.into(), ALIKE.into()));
 
         let mut candidates = BTreeMap::from_iter(
             sighting

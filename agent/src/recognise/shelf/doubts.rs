@@ -1,6 +1,6 @@
 //! Chooses the packs for which more work can change the answer. Start with [`for_siglip`] and [`contested`].
 //!
-//! SigLIP takes about 40 times as long for a pack as our describer. So `shelf-large` is as fast as these choices.
+//! SigLIP takes most of a photo's time. So `shelf-large` is as fast as these choices.
 
 use super::area::Area;
 use super::finder::Detection;
@@ -11,21 +11,32 @@ const SURE: f64 = 0.8;
 /// The same for a product that has a crop. SigLIP helps most where a pack shot and the shelf differ.
 const SURE_IF_TAUGHT: f64 = 0.6;
 /// A find with less confidence and without an equal is seldom a whole pack. From here on it counts in the shares, so it needs
-/// a brand.
+/// a brand. Keep it equal to `WEAK_BELOW` in `shelf/src/read/boxes.rs`.
 const WEAK_BELOW: f32 = 0.6;
 /// The photo's edge cuts off a pack that comes this near to it, in pixels.
 const AT_EDGE: f32 = 3.0;
 /// SigLIP describes at most this many packs of a photo. This bounds a photo's time.
 const OPINIONS_MAX: usize = 200;
 
-/// When a pack's words are worth reading: the least score of its second candidate, and of its best two together.
-pub struct Contest(f64, f64);
+/// When a pack's words are worth reading.
+pub struct Contest {
+    /// The least score of its second candidate.
+    rival: f64,
+    /// The least score of its best two candidates together.
+    both: f64,
+}
 
 impl Contest {
     /// Often one word is all that tells siblings apart.
-    pub const ANY: Contest = Contest(0.07, 0.0);
+    pub const ANY: Contest = Contest {
+        rival: 0.07,
+        both: 0.0,
+    };
     /// SigLIP has read the pack already, so words decide only between two likely products.
-    pub const CLOSE: Contest = Contest(0.15, 0.6);
+    pub const CLOSE: Contest = Contest {
+        rival: 0.15,
+        both: 0.6,
+    };
 }
 
 /// The groups that SigLIP should see, the largest first. `is_taught` says whether an SKU has a crop.
@@ -63,7 +74,7 @@ pub fn contested(
     groups: &[Vec<usize>],
     packs: &[Detection],
     candidates: &[Vec<Candidate>],
-    Contest(rival, both): Contest,
+    Contest { rival, both }: Contest,
 ) -> Vec<Area> {
     let is_contested = |pack: &&usize| matches!(&candidates[**pack][..], [best, next, ..] if next.score >= rival && best.score + next.score >= both);
     let firsts = groups.iter().filter_map(|group| group.iter().find(is_contested));

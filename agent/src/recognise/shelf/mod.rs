@@ -209,17 +209,16 @@ impl Shelf {
     ) -> Result<Vec<Word>, Failure> {
         // Without pictures, words are all that names a pack. Then they are worth any time.
         let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
+        let contested = |contest| doubts::contested(groups, packs, candidates, contest);
         if self.siglip.is_some() && budget.is_some_and(|letters| letters > 0) {
-            let contested = doubts::contested(groups, packs, candidates, Contest::CLOSE);
-            return words::on_packs(&mut self.text, photo, &contested);
+            return words::on_packs(&mut self.text, photo, &contested(Contest::CLOSE));
         }
         let named = packs
             .iter()
             .zip(candidates)
             .filter(|(_, candidates)| settled(candidates).is_some());
         let skipped: Vec<Area> = named.map(|(pack, _)| pack.area).chain(tags).collect();
-        let contested = doubts::contested(groups, packs, candidates, Contest::ANY);
-        words::elsewhere(&mut self.text, photo, &skipped, &contested, budget)
+        words::elsewhere(&mut self.text, photo, &skipped, &contested(Contest::ANY), budget)
     }
 
     /// Gives new candidates to the groups of which no pack is sure. SigLIP sees the first pack of each.
