@@ -71,6 +71,8 @@ pub fn load(environment: &Environment, model: &[u8], threads: usize) -> Result<S
     let builder = builder.with_intra_threads(threads).map_err(text)?;
     // Waiting threads must sleep: spinning would take CPU time from the machine's other recognisers.
     let builder = builder.with_intra_op_spinning(false).map_err(text)?;
+    // A pattern takes one large block beside the arena's others, as soon as a size of input comes a second time.
+    let builder = builder.with_memory_pattern(false).map_err(text)?;
     let mut builder = builder.with_inter_threads(1).map_err(text)?;
     builder.commit_from_memory(model).map_err(|error| {
         if model.windows(OTHER_FILE.len()).any(|bytes| bytes == OTHER_FILE) {
