@@ -213,7 +213,7 @@ impl<'a> Day<'a> {
         Ok(alternatives)
     }
 
-    /// Another policy. A model of another system gets the settings that do best beside `ours` under the first seed.
+    /// Another policy. A model of another system gets the settings that do best beside `ours`.
     fn at_its_best(&self, given: Alternative, ours: &Outcome) -> Result<Alternative, Failure> {
         let Some(names) = tune::sweep(&given.policy) else {
             return Ok(given);
@@ -222,7 +222,9 @@ impl<'a> Day<'a> {
         let mut all = all.collect::<Result<Vec<_>, _>>()?;
         let outcomes = in_parallel(&all, None, |alternative| self.play(alternative, 1))?;
         let wait = self.args.reps.map(|_| (0, self.wait));
-        let best = tune::best(&Vec::from_iter(&outcomes), ours, wait);
+        let further = Vec::from_iter(2..=self.args.seeds);
+        let again = |at: usize| in_parallel(&further, None, |seed| self.play(&all[at], *seed));
+        let best = tune::best(outcomes, ours, wait, again)?;
         Ok(best.map_or(given, |at| all.swap_remove(at)))
     }
 
