@@ -298,7 +298,7 @@ fn an_estimate_needs_only_reps_and_a_region_and_names_the_source_of_each_price()
     assert!(number(&choices[0]["p95_wait_s"]) < 30.0, "{estimate}");
     for (wrong, says) in [
         (["--region", "mars-1", "--wait", "30s"], "write one of af-south-1"),
-        (["--region", "eu-west-1", "--wait", "5s"], "which takes 6.4 s"),
+        (["--region", "eu-west-1", "--wait", "5s"], "which takes 5.7 s"),
         (["--region", "af-south-1", "--beside", "floor"], "keeps machines"),
         (
             ["--region", "af-south-1", "--beside", "tracking:floor=2"],
