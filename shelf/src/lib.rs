@@ -24,6 +24,7 @@ mod naming;
 pub mod page;
 mod perspective;
 pub mod price;
+mod ramp;
 pub mod read;
 pub mod report;
 pub mod seen;

@@ -25,7 +25,6 @@ use belief::Belief;
 use context::{Context, Plan};
 pub use lookalikes::Lookalikes;
 use strangers::Strangers;
-pub(crate) use strangers::ramp;
 use weights::*;
 use words::Words;
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::belief::Belief;
 use crate::catalogue::Product;
+use crate::ramp::ramp;
 use crate::read::Index;
 use crate::visit::Visit;
 
@@ -83,9 +84,4 @@ fn thin<'a>(index: &Index, visit: &Visit, pictures: &[&Belief<'a>]) -> BTreeMap<
         .into_iter()
         .map(rated)
         .collect()
-}
-
-/// 0 up to `from`, 1 from `to` on, and a straight line between.
-pub(crate) fn ramp(value: f64, (from, to): (f64, f64)) -> f64 {
-    ((value - from) / (to - from)).clamp(0.0, 1.0)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::sighting::{ALIKE, Sighting, UNRELATED};
 use super::{Mark, TaughtCrop};
 use crate::correction::Place;
-use crate::naming::ramp;
+use crate::ramp::ramp;
 
 /// An answer also holds for packs of this likeness, unless one that contradicts it is within [`LEAD`] of that.
 const SURE: f32 = 0.74;

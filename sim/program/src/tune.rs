@@ -28,7 +28,8 @@ pub fn tuned(case: &Case, threads: Option<usize>) -> Result<Vec<Policy>, Failure
     let runs = in_parallel(&played, threads, |policy| {
         case.play_roughly(policy, seed, u64::MAX)
     })?;
-    let Some((ours, mut rest)) = runs.split_first() else {
+    let mut trials = played.iter().zip(runs);
+    let Some((_, ours)) = trials.next() else {
         return Ok(given);
     };
     let scenario = case.scenario(&all[0], seed)?;
@@ -36,18 +37,17 @@ pub fn tuned(case: &Case, threads: Option<usize>) -> Result<Vec<Policy>, Failure
     let wait = visits.map(|work| (work, all[0].buying.visit_wait()));
     let further = Vec::from_iter(case.seeds().skip(1));
     for (name, sweep) in names.iter_mut().zip(&sweeps) {
-        let (own, others) = rest.split_at(sweep.as_ref().map_or(0, Vec::len));
-        let own_policies = &played[played.len() - rest.len()..];
+        let own = trials.by_ref().take(sweep.as_ref().map_or(0, Vec::len));
+        let (candidates, outcomes): (Vec<&Policy>, _) =
+            own.map(|(policy, run)| (*policy, run.outcome)).unzip();
         let again = |at: usize| {
             in_parallel(&further, threads, |seed| {
-                Ok(case.play_roughly(own_policies[at], *seed, u64::MAX)?.outcome)
+                Ok(case.play_roughly(candidates[at], *seed, u64::MAX)?.outcome)
             })
         };
-        let outcomes = Vec::from_iter(own.iter().map(|run| run.outcome.clone()));
         if let Some(at) = best(outcomes, &ours.outcome, wait, again)? {
-            name.clone_from(&own[at].policy);
+            name.clone_from(&candidates[at].name);
         }
-        rest = others;
     }
     policies(&names)
 }
