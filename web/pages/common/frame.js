@@ -37,7 +37,7 @@ export function start(Page) {
       toSignIn();
       return null;
     }
-    const link = (/** @type {PAGES[0]} */ page) =>
+    const link = (/** @type {(typeof PAGES)[0]} */ page) =>
       html`<a href=${page.url} aria-current=${page.url === location.pathname ? "page" : undefined}>${page.name}</a>`;
     return html`<header class="bar">
         <a class="brand" href="/"><img src="/assets/common/logo.svg" alt="" width="24" height="24" />Rebound</a>

@@ -81,7 +81,7 @@ const ICONS = {
   share: "M12 15V4M8 8l4-4 4 4M5 13v7h14v-7",
 };
 
-/** @param {{name: keyof ICONS}} props */
+/** @param {{name: keyof typeof ICONS}} props */
 export function Icon({ name }) {
   return html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
 }

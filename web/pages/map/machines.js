@@ -172,7 +172,7 @@ function Marks({ states, isRound, width, pitch, onPick }) {
  * @param {number} left
  * @param {number} top
  * @param {number} pitch
- * @param {STAGES[0]["look"]} look
+ * @param {(typeof STAGES)[0]["look"]} look
  * @param {boolean} isRound
  */
 function mark(context, left, top, pitch, look, isRound) {

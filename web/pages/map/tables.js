@@ -97,7 +97,7 @@ export function Tables({ view }) {
   </section>`;
 }
 
-/** @param {TABLES[number]} props */
+/** @param {(typeof TABLES)[number]} props */
 function Rows({ name, columns, sort, states }) {
   const [state, setState] = useState("");
   /** @param {{currentTarget: HTMLSelectElement}} event */
