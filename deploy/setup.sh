@@ -22,7 +22,7 @@
 #   deploy/setup.sh python --moto    Python with moto (a mock of AWS) and a reader of Terraform files, for the AWS tests
 #   deploy/setup.sh python --lint    Python with ruff and mypy
 #   deploy/setup.sh python --web     Python with pytest and Playwright, for tests/web
-#   deploy/setup.sh node             eslint, tsc and axe-core in node_modules, to check the pages; as root also Node itself
+#   deploy/setup.sh node             eslint, tsc and axe-core in node_modules, to check the pages; needs Node.js 26
 #   deploy/setup.sh train            fonts, and a Python of its own with PyTorch, to train the recogniser shelf
 #   deploy/setup.sh all              system, runtime and models
 #
@@ -30,10 +30,10 @@
 # ${XDG_CACHE_HOME:-~/.cache}/rebound, agent/recognisers, pip's cache and a temporary directory.
 set -euo pipefail
 
-readonly RUNTIME_VERSION=1.31.1
+readonly RUNTIME_VERSION=1.32.0
 # SHA-256 digests of ONNX Runtime's library, by processor architecture.
-readonly RUNTIME_SHA256="x86_64 fc44112fbe06d7d689c57e11d3862031f64711007e4ee020f8eed5185fd2c1d3
-aarch64 8aa3b76b28c778a2b1dd660d34161adb1d508c9ccd04ff9dc80e26eca5df8467"
+readonly RUNTIME_SHA256="x86_64 6c1585d1bbf45b0712ea4a21b705c5fcb4ba04ff2e30f1fbf81a49faf658638f
+aarch64 49852228a93995158b2a813d4df487d47a1b76b0eaa894507ef49e91b6d7954a"
 readonly OCR_VERSION=1.4.4
 readonly MDBOOK_VERSION=0.5.2
 # pip needs a Python version to choose a wheel. We take only files that do not depend on it: ONNX Runtime's library and
@@ -220,7 +220,7 @@ setup_system() {
   mapfile -t missing < <(missing_packages)
   install_packages "${missing[@]}"
   if ! command -v cargo >/dev/null && [ ! -x "$HOME/.cargo/bin/cargo" ]; then
-    fail "cargo is not here: install Rust 1.95 or newer (rustup), then run this again"
+    fail "cargo is not here: install Rust 1.100 or newer (rustup), then run this again"
   fi
 }
 
@@ -326,14 +326,14 @@ setup_train() {
 
 # ---- Node -----------------------------------------------------------------------------------------------------------
 
-# Only checks of the pages need Node. Fails without it, unless root can install it.
+# Only checks of the pages need Node. Debian's is too old. npm compares the version with `engines` in package.json.
 setup_node() {
   local stamp="$HERE/node_modules/.installed"
   # `make lint` and `make test-tools` may call this at once.
   mkdir -p "$CACHE"
   exec 9>"$CACHE/.node.lock"
   if command -v flock >/dev/null; then flock 9; fi
-  command -v npm >/dev/null || install_packages nodejs npm
+  command -v npm >/dev/null || fail "npm is not here: install Node.js 26 or newer (https://nodejs.org), then run this again"
   if ! cmp -s "$HERE/package-lock.json" "$stamp"; then
     say "installing the packages of package.json into node_modules (10 seconds)"
     (cd "$HERE" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >&2)
@@ -348,7 +348,7 @@ setup_runtime() {
   local machine="${1:-$(uname -m)}" folder="${2:-$RUNTIME_DIR}" file="libonnxruntime.so.$RUNTIME_VERSION"
   if [ -f "$folder/$file" ] && [ "$(readlink "$folder/libonnxruntime.so" || true)" = "$file" ]; then return; fi
   ensure_venv
-  say "fetching ONNX Runtime $RUNTIME_VERSION (24 MB, a few seconds)"
+  say "fetching ONNX Runtime $RUNTIME_VERSION (28 MB, a few seconds)"
   download onnxruntime "$RUNTIME_VERSION" "$machine"
   echo "$(sed -n "s/^$machine //p" <<<"$RUNTIME_SHA256")  $work/onnxruntime/onnxruntime/capi/$file" | sha256sum --check --status ||
     fail "the fetched $file is not the one that is known (its sha256 differs)"

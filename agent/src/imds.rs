@@ -88,8 +88,7 @@ impl Imds {
     ///
     /// If the HTTP client cannot be set up.
     pub fn new(base: Url) -> Result<Imds, ImdsError> {
-        // reqwest needs a TLS provider even for plain HTTP. Ignore the error: it means that one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        rebound_tls::install_crypto_provider();
         let client = Client::builder()
             .no_proxy()
             // The service speaks no TLS, so the system need not have any certificates.

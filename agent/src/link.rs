@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use prost::Message;
-use rand::Rng;
+use rand::RngExt as _;
 use rand::seq::IteratorRandom;
 use rebound_alarms::Alarms;
 use rebound_proto::{RELAY_KEY, v1};

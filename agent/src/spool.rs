@@ -256,7 +256,7 @@ fn replay(kind: u8, body: &[u8], order: &mut u64, results: &mut BTreeMap<TaskKey
             }
         }
         KIND_REMOVED if body.len().is_multiple_of(RANGE_BYTES) => {
-            for range in body.chunks_exact(RANGE_BYTES).filter_map(range_of) {
+            for range in body.as_chunks().0.iter().filter_map(range_of) {
                 let here = results.range(range.first_key()..=range.last_key());
                 let here: Vec<TaskKey> = here.map(|(task, _)| *task).collect();
                 here.iter().for_each(|task| drop(results.remove(task)));
@@ -372,18 +372,15 @@ fn decode(body: &[u8]) -> Option<Vec<Spooled>> {
 fn range_bytes(range: &TaskRange) -> [u8; RANGE_BYTES] {
     let mut bytes = [0; RANGE_BYTES];
     let numbers = [range.job, range.fence, range.first, range.last];
-    for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
-        place.copy_from_slice(&number.to_le_bytes());
+    for (place, number) in bytes.as_chunks_mut().0.iter_mut().zip(numbers) {
+        *place = number.to_le_bytes();
     }
     bytes
 }
 
-fn range_of(bytes: &[u8]) -> Option<TaskRange> {
-    let mut numbers = bytes.chunks_exact(8).map(|number| {
-        let number: Option<[u8; 8]> = number.try_into().ok();
-        number.map(u64::from_le_bytes)
-    });
-    let mut next = || numbers.next().flatten();
+fn range_of(bytes: &[u8; RANGE_BYTES]) -> Option<TaskRange> {
+    let mut numbers = bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+    let mut next = || numbers.next();
     let (job, fence, first, last) = (next()?, next()?, next()?, next()?);
     (first <= last).then_some(TaskRange {
         job,

@@ -222,7 +222,7 @@ pub fn date_in(file: &str) -> Option<Time> {
     let day = parts.get(at + 2).and_then(|part| number(part, 2)).unwrap_or(1);
     let date = jiff::civil::Date::new(year, i8::try_from(month).ok()?, i8::try_from(day).ok()?).ok()?;
     let second = date
-        .to_zoned(jiff::tz::TimeZone::UTC)
+        .to_zoned_datetime(jiff::tz::TimeZone::UTC)
         .ok()?
         .timestamp()
         .as_second();

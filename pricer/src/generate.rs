@@ -16,7 +16,7 @@ pub mod draws;
 pub mod fit;
 pub mod modern;
 
-use rand::RngCore;
+use rand::Rng;
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +101,7 @@ impl Profile {
     }
 
     /// Generates prices from `from` to `until`, for at most [`GENERATED_MINUTES_MAX`].
-    pub fn price(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn RngCore) -> Vec<Point> {
+    pub fn price(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn Rng) -> Vec<Point> {
         let longest = from.0.saturating_add(GENERATED_MINUTES_MAX * 60 * SECOND);
         let until = Time(until.0.min(longest));
         match &self.prices {

@@ -153,7 +153,7 @@ pub fn foreign(zone: &str, names: &ZoneNames) -> Option<String> {
     }
     // Zone names look like cn-north-1a, zone ids like cnn1-az1.
     let region = match zone.split_once("-az") {
-        Some((prefix, number)) => Some(prefix).filter(|_| number.parse::<u8>().is_ok()),
+        Some((prefix, number)) => number.parse::<u8>().is_ok().then_some(prefix),
         None => zone
             .strip_suffix(|c: char| c.is_ascii_lowercase())
             .filter(|region| region.matches('-').count() >= 2),

@@ -100,7 +100,9 @@ mod tests {
     fn what_is_damaged_or_yields_too_much_is_refused() {
         let frame = compress(&[7; RESULT_BYTES_MAX]).unwrap();
         let too_long = compress(&[7; RESULT_BYTES_MAX + 1]).unwrap();
-        let without_length = zstd::encode_all(&[7; 1_000][..], LEVEL).unwrap();
+        let mut compressor = Compressor::new(LEVEL).unwrap();
+        compressor.include_contentsize(false).unwrap();
+        let without_length = compressor.compress(&[7; 1_000]).unwrap();
         let twice = frame.repeat(2);
         let cut = &frame[..frame.len() - 1];
         for bad in [&too_long[..], &without_length, &twice, cut, b"{}", b""] {

@@ -1,5 +1,7 @@
 //! An agent that cannot reach the leader asks another server to relay its stream to the leader.
 
+use std::assert_matches;
+
 use rebound_proto::v1;
 use rebound_proto::v1::agent_message::Body as Say;
 use rebound_proto::v1::agents_client::AgentsClient;
@@ -39,7 +41,7 @@ fn a_stream_is_relayed_to_the_leader_that_was_not_reached_and_to_no_other() {
         let before = &addresses[(leader + 2) % 3];
         let refused = first_heard(follower, before).await;
 
-        assert!(matches!(relayed, Ok(Some(Heard::Welcome(_)))), "{relayed:?}");
+        assert_matches!(relayed, Ok(Some(Heard::Welcome(_))));
         let refused = refused.expect_err("not relayed");
         assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
         let why = refusal(&refused);

@@ -27,7 +27,7 @@ use std::io::{Read, Write};
 use flate2::Compression;
 use flate2::bufread::ZlibDecoder;
 use flate2::write::ZlibEncoder;
-use postcard::de_flavors::{Flavor, Slice};
+use postcard::de_flavors::{Flavor, Slice, UnexpectedEnd};
 use rebound_memory::{Checked, checkpoint};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -130,7 +130,7 @@ fn split<'a, R>(rules: impl IntoIterator<Item = &'a R>, scope: fn(&R) -> &Scope)
 }
 
 fn add_frame(encoded: Vec<u8>, content: &impl Serialize) -> Vec<u8> {
-    let bytes = postcard::to_allocvec(content).expect("postcard can write all types of a catalogue");
+    let bytes = postcard::to_vec(content).expect("postcard can write all types of a catalogue");
     let mut encoder = ZlibEncoder::new(encoded, Compression::default());
     let written = encoder.write_all(&bytes).and_then(|()| encoder.finish());
     written.expect("writing to memory does not fail")
@@ -295,9 +295,10 @@ struct CheckedSlice<'a>(Slice<'a>);
 
 impl<'a> Flavor<'a> for CheckedSlice<'a> {
     type Remainder = &'a [u8];
-    type Source = &'a [u8];
+    type PopError = UnexpectedEnd;
+    type FinalizeError = !;
 
-    fn pop(&mut self) -> postcard::Result<u8> {
+    fn pop(&mut self) -> Result<u8, UnexpectedEnd> {
         checkpoint();
         self.0.pop()
     }
@@ -306,11 +307,11 @@ impl<'a> Flavor<'a> for CheckedSlice<'a> {
         self.0.size_hint()
     }
 
-    fn try_take_n(&mut self, count: usize) -> postcard::Result<&'a [u8]> {
+    fn try_take_n(&mut self, count: usize) -> Result<&'a [u8], UnexpectedEnd> {
         self.0.try_take_n(count)
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], !> {
         self.0.finalize()
     }
 }
@@ -347,6 +348,8 @@ fn is_valid(catalogue: &Catalogue) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use jiff::civil::date;
 
     use super::*;
@@ -587,9 +590,6 @@ mod tests {
         let encoded = encode(&catalogue());
         let size = content(&encoded)[0].len() as u64;
         assert!(inflate(&mut &encoded[1..], size).is_ok());
-        assert!(matches!(
-            inflate(&mut &encoded[1..], size - 1),
-            Err(DecodeError::TooLarge)
-        ));
+        assert_matches!(inflate(&mut &encoded[1..], size - 1), Err(DecodeError::TooLarge));
     }
 }

@@ -4,9 +4,9 @@
 //! which checkboxes the rep has ticked.
 //!
 //! Names of products, stores and photos can contain anything. [`maud`] escapes every text and attribute. Only our own
-//! files may be `PreEscaped`.
+//! files may count as already escaped.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::language::Texts;
 use crate::report::Report;
@@ -60,7 +60,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn document(&self) -> Markup {
+    fn document(&self) -> Html {
         let title = self.texts.title;
         let store = self.store();
         html! {
@@ -73,7 +73,7 @@ impl Page<'_> {
                     // Stops phones from turning product numbers into telephone links.
                     meta name="format-detection" content="telephone=no";
                     title { @if !store.is_empty() { (shortened(store)) " – " } (title) }
-                    style { (PreEscaped(STYLE)) }
+                    style { (Html::from_already_escaped_const(STYLE)) }
                 }
                 body data-visit=(self.report.visit) {
                     (self.header())
@@ -89,13 +89,13 @@ impl Page<'_> {
                         (self.photos())
                     }
                     (self.definitions())
-                    script { (PreEscaped(SCRIPT)) }
+                    script { (Html::from_already_escaped_const(SCRIPT)) }
                 }
             }
         }
     }
 
-    fn header(&self) -> Markup {
+    fn header(&self) -> Html {
         let report = self.report;
         let read = (self.texts.photos_read)(report.photos.read, report.photos.total);
         html! {
@@ -124,17 +124,24 @@ impl Page<'_> {
 }
 
 /// A section with its heading; nothing if there is nothing to show.
-fn section(heading: &str, content: &Markup) -> Markup {
-    html! {
-        @if !content.0.is_empty() {
-            section { h2 { (heading) } (content) }
-        }
+fn section(heading: &str, content: Html) -> Html {
+    wrap(
+        content,
+        |content| html! { section { h2 { (heading) } (content) } },
+    )
+}
+
+/// Puts something around `content`, unless that is empty.
+fn wrap(content: Html, around: impl FnOnce(Html) -> Html) -> Html {
+    match content.into_string() {
+        content if content.is_empty() => Html::default(),
+        content => around(Html::from_already_escaped(content)),
     }
 }
 
 /// Shows a text from outside, such as a name. Its writing direction is isolated, so that Arabic, for example, does not
 /// reorder the words around it.
-fn name(text: &str) -> Markup {
+fn name(text: &str) -> Html {
     html! { bdi { (shortened(text)) } }
 }
 

@@ -1,7 +1,7 @@
 //! Creates a report for decision makers: a single HTML file with tables, charts and explanations. It needs no other
 //! files, and works on screen and paper, in light and dark mode.
 
-use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
+use maud::{DOCTYPE, Html, html};
 use serde::Serialize;
 
 mod chart;
@@ -86,7 +86,7 @@ fn column(head: &str) -> (String, fn(&str) -> String) {
 }
 
 /// A sentence. What stands between backticks is a command or another name from code.
-fn prose(text: &str) -> Markup {
+fn prose(text: &str) -> Html {
     html! {
         @for (at, piece) in text.split('`').enumerate() {
             @if at % 2 == 0 { (piece) } @else { code { (piece) } }
@@ -104,7 +104,7 @@ impl Page {
                     meta charset="utf-8";
                     meta name="viewport" content="width=device-width, initial-scale=1";
                     title { (self.title) }
-                    style { (PreEscaped(STYLE)) }
+                    style { (Html::from_already_escaped_const(STYLE)) }
                 }
                 body {
                     h1 { (self.title) }
@@ -119,17 +119,17 @@ impl Page {
     }
 
     /// The parts, with the sections after the open ones collapsed.
-    fn sections(&self) -> Markup {
+    fn sections(&self) -> Html {
         let is_heading = |part: &Part| matches!(part, Part::Heading(_));
         let mut headings = (0..self.parts.len()).filter(|at| is_heading(&self.parts[*at]));
         let first_folded = self.open.and_then(|open| headings.nth(open));
         let (open, folded) = self.parts.split_at(first_folded.unwrap_or(self.parts.len()));
         html! {
-            @for part in open { (part) }
+            @for part in open { (part.render()) }
             @for section in folded.chunk_by(|_, next| !is_heading(next)) {
                 details {
                     @for part in section {
-                        @if let Part::Heading(text) = part { summary { (text) } } @else { (part) }
+                        @if let Part::Heading(text) = part { summary { (text) } } @else { (part.render()) }
                     }
                 }
             }
@@ -137,8 +137,8 @@ impl Page {
     }
 }
 
-impl Render for Part {
-    fn render(&self) -> Markup {
+impl Part {
+    fn render(&self) -> Html {
         match self {
             Part::Heading(text) => html! { h2 { (text) } },
             Part::Text(text) => html! { p { (prose(text)) } },
@@ -155,7 +155,7 @@ impl Render for Part {
 }
 
 /// A table. Each cell also carries its heading, for narrow screens: there, rows become paragraphs.
-fn table(head: &[String], rows: &[Vec<String>]) -> Markup {
+fn table(head: &[String], rows: &[Vec<String>]) -> Html {
     let columns: Vec<_> = head.iter().map(|name| column(name)).collect();
     html! {
         table {

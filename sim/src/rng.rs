@@ -2,7 +2,7 @@
 //! place does not change the results elsewhere.
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A branch of the tree of random generators.

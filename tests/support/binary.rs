@@ -6,24 +6,17 @@ use std::path::PathBuf;
 /// The path of a built program, such as `"rebound"` or `"rebound-agent"`.
 ///
 /// Cargo tells a test only the paths of its own package's programs. So this function looks where cargo puts them: in
-/// the folder above the running test's own (`release/deps/`). That works with any target directory.
+/// a folder above the running test, such as `release/`. That works with any target directory.
 ///
 /// # Panics
 ///
 /// If the program is not built; the message has the command that builds it.
 pub fn binary(name: &str) -> PathBuf {
     let test = env::current_exe().expect("a running test has a path");
-    let folder = test
-        .parent()
-        .and_then(|deps| deps.parent())
-        .expect("a test lies in <target>/release/deps");
-    let path = folder.join(name);
-    assert!(
-        path.is_file(),
-        "{} is not built: run `make quick` first (`make test` does)",
-        path.display()
-    );
-    path
+    let mut places = test.ancestors().map(|folder| folder.join(name));
+    places
+        .find(|path| path.is_file())
+        .unwrap_or_else(|| panic!("{name} is not built: run `make quick` first (`make test` does)"))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rebound_tests::cluster::Options;
 use rebound_tests::moto::{Account, python};
 use rebound_tests::queue::Queue;

@@ -19,7 +19,7 @@ fn serve(dir: &Path) -> (SocketAddr, PathBuf) {
     let file = dir.join("photos.pem");
     fs::write(&file, made.cert.pem()).expect("a file can be written");
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).expect("a key of ours");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = rebound_tls::crypto_provider();
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .and_then(|config| {

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rebound_tls::Live;
+use rebound_tls::crypto_provider;
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -52,7 +52,7 @@ impl Source {
                 (credentials.chain, key)
             }
         };
-        let certified = CertifiedKey::from_der(chain, key, &default_provider());
+        let certified = CertifiedKey::from_der(chain, key, &crypto_provider());
         let unfit = |error| format!("the certificate and the key cannot be used together: {error}");
         certified.map(Arc::new).map_err(unfit)
     }
@@ -84,7 +84,7 @@ impl Certificate {
 
     /// Accepts TLS 1.2 and 1.3. It asks for no certificate, because a browser would pass that question on to its user.
     pub fn acceptor(self: Arc<Self>) -> TlsAcceptor {
-        let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let mut config = ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_no_client_auth()

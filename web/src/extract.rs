@@ -1,6 +1,5 @@
 //! Parts of requests that several routes share.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::FromRequestParts;
@@ -26,9 +25,9 @@ pub struct Wait(
 );
 
 impl<S: Sync> FromRequestParts<S> for Wait {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Wait, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Wait, !> {
         // The RFC demands that a preference which is not understood is ignored.
         let seconds = items(&parts.headers, "prefer", ',').find_map(|item| {
             let (name, value) = item.split(';').next()?.split_once('=')?;

@@ -1,7 +1,6 @@
 //! Accepts connections, limits their number and their idle time, and speaks HTTP/1.1 and HTTP/2 on them.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr};
 use std::pin::pin;
 use std::sync::Arc;
@@ -207,7 +206,7 @@ where
         async move {
             let Ok(response) = router.oneshot(request).await;
             // The body owns `active`, because a stream of events goes on long after its headers.
-            Ok::<_, Infallible>(response.map(|body| {
+            Ok::<_, !>(response.map(|body| {
                 body.map_err(move |error| {
                     let _ = &active;
                     error

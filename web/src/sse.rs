@@ -1,6 +1,5 @@
 //! Server-sent events.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 pub use axum::response::sse::Event;
@@ -32,7 +31,7 @@ pub fn respond(events: impl Stream<Item = Result<Event, Problem>> + Send + 'stat
     let events = unfold(Some(events.boxed()), |events| async move {
         let mut events = events?;
         Some(match events.next().await? {
-            Ok(next) => (Ok::<_, Infallible>(next), Some(events)),
+            Ok(next) => (Ok::<_, !>(next), Some(events)),
             Err(problem) => (Ok(event("problem", &problem)), None),
         })
     });

@@ -326,6 +326,8 @@ pub fn write<T: Serialize>(to: &mut impl Write, message: &T) -> Result<(), Frame
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn request() -> Request {
@@ -382,16 +384,16 @@ mod tests {
     #[test]
     fn a_frame_over_the_bound_is_refused_before_its_body_is_read() {
         let over = u32::try_from(MAX_FRAME_BYTES + 1).unwrap().to_le_bytes();
-        assert!(matches!(
+        assert_matches!(
             read::<Request>(&mut over.as_slice()),
             Err(FrameError::TooLarge(_))
-        ));
+        );
         assert!(body_len(u32::try_from(MAX_FRAME_BYTES).unwrap().to_le_bytes()).is_ok());
         let long = Request {
             path: "x".repeat(MAX_FRAME_BYTES).into(),
             ..request()
         };
-        assert!(matches!(encode(&long), Err(FrameError::TooLarge(_))));
+        assert_matches!(encode(&long), Err(FrameError::TooLarge(_)));
     }
 
     #[test]
@@ -403,11 +405,8 @@ mod tests {
                 "{len} bytes"
             );
         }
-        assert!(matches!(
-            decode::<Request>(b"{\"id\":1}"),
-            Err(FrameError::Body(_))
-        ));
-        assert!(matches!(decode::<FromChild>(b"\xff"), Err(FrameError::Body(_))));
+        assert_matches!(decode::<Request>(b"{\"id\":1}"), Err(FrameError::Body(_)));
+        assert_matches!(decode::<FromChild>(b"\xff"), Err(FrameError::Body(_)));
     }
 
     #[test]

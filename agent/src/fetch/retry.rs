@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt as _;
 use rebound_alarms::Alarms;
 use rebound_progress::Progress;
 use rebound_proto::v1::Cause;

@@ -201,8 +201,7 @@ pub struct Downloader {
 impl Downloader {
     /// Creates a downloader for URLs below `allowed`.
     pub fn open(space: Space, allowed: Vec<Url>, buckets: Arc<Buckets>) -> Result<Downloader, WebError> {
-        // Ignore the error: it means that a TLS provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        rebound_tls::install_crypto_provider();
         let client = client(None)?;
         let s3_client = match Proxy::from_env() {
             Some(proxy) => self::client(Some(&proxy))?,
@@ -462,8 +461,7 @@ impl Refused {
 /// A client for photos. It still loads from `http://` if the system has no certificates of authorities.
 /// A client for signed addresses in S3.
 pub fn s3_client() -> Result<Client, WebError> {
-    // Ignore the error: it means that a TLS provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    rebound_tls::install_crypto_provider();
     client(Proxy::from_env().as_ref())
 }
 

@@ -1,5 +1,6 @@
 //! Tests against a fake metadata service on loopback.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -150,7 +151,7 @@ async fn what_is_no_answer_is_told_with_its_path() {
         .expect("a free port");
     let base = format!("http://{}/", nobody.local_addr().expect("bound"));
     let mut imds = Imds::new(Url::parse(&base).expect("an address")).expect("a client");
-    assert!(matches!(imds.notice().await, Err(ImdsError::Unreachable { .. })));
+    assert_matches!(imds.notice().await, Err(ImdsError::Unreachable { .. }));
 }
 
 #[test]

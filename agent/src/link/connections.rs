@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt as _;
 use rebound_proto::v1::agents_client::AgentsClient;
 use rebound_tls::{Certificate, Security};
 use tokio::time::{Instant, sleep, timeout};

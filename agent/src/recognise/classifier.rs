@@ -167,7 +167,7 @@ fn fill_input(cut: &RgbImage, settings: &ClassifierSettings, input: &mut [f32]) 
             }
         }
         Layout::Nhwc => {
-            for (pixel, to) in cut.pixels().zip(input.chunks_exact_mut(3)) {
+            for (pixel, to) in cut.pixels().zip(input.as_chunks_mut::<3>().0) {
                 to.iter_mut()
                     .enumerate()
                     .for_each(|(channel, to)| *to = scaled(channel, pixel.0[source(channel)]));

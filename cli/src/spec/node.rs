@@ -114,7 +114,7 @@ pub fn parse(file: &str, text: &str, json: bool) -> Result<Node, SpecError> {
         },
         strict_booleans: true,
         leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
         with_snippet: false,
     };
     serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(file, &error))

@@ -84,8 +84,7 @@ impl<'a> S3<'a> {
 
 /// A client that uses the pusher's proxy.
 fn http() -> Result<reqwest::Client, String> {
-    // Ignore the error: it means that a TLS provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    rebound_tls::install_crypto_provider();
     let client = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT);
     // A portal that redirects would answer 200, and store nothing.
     let client = client.redirect(reqwest::redirect::Policy::none());

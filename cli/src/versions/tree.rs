@@ -48,7 +48,7 @@ impl Tree {
         let mut tree = Tree::default();
         for entry in WalkDir::new(root).min_depth(1) {
             let entry = entry.map_err(io::Error::from)?;
-            tree.insert(root, entry.path(), &entry.metadata().map_err(io::Error::from)?)?;
+            tree.insert(root, entry.path(), &entry.path().symlink_metadata()?)?;
         }
         Ok(tree)
     }

@@ -204,6 +204,8 @@ fn by_code(code: Code, message: String) -> AttemptError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn status(code: Code, refusal: Refusal) -> Status {
@@ -252,26 +254,20 @@ mod tests {
     #[test]
     fn a_status_without_detail_goes_by_its_code() {
         let answer = attempt_error(&Status::resource_exhausted("busy"));
-        assert!(
-            matches!(
-                answer,
-                AttemptError::Overloaded {
-                    retry_after: Duration::ZERO,
-                    ..
-                }
-            ),
-            "{answer:?}"
+        assert_matches!(
+            answer,
+            AttemptError::Overloaded {
+                retry_after: Duration::ZERO,
+                ..
+            }
         );
         let answer = attempt_error(&Status::unavailable("broken"));
-        assert!(matches!(answer, AttemptError::Unknown { .. }), "{answer:?}");
+        assert_matches!(answer, AttemptError::Unknown { .. });
         let answer = attempt_error(&Status::with_details(
             Code::NotFound,
             "gone",
             vec![0xff_u8].into(),
         ));
-        assert!(
-            matches!(answer, AttemptError::Final(ClientError::NotFound { .. })),
-            "{answer:?}"
-        );
+        assert_matches!(answer, AttemptError::Final(ClientError::NotFound { .. }));
     }
 }

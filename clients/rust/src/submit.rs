@@ -4,7 +4,7 @@
 use std::iter::Peekable;
 
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt as _;
 use rebound_proto::UploadUri;
 use rebound_proto::limits::AppendSize;
 use rebound_proto::v1::{

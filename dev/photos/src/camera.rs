@@ -193,7 +193,7 @@ impl Camera {
         for (y, row) in photo.chunks_exact_mut(width * 3).enumerate() {
             let y = y as f32 + 0.5;
             let mut x = 0.5;
-            for pixel in row.chunks_exact_mut(3) {
+            for pixel in row.as_chunks_mut::<3>().0 {
                 let light = self.light.at(x * across - 0.5, y * down - 0.5);
                 let seen = view.sample(x, y);
                 let grain = self.grain(rng);

@@ -122,7 +122,7 @@ impl Canvas {
             return;
         };
         let mut left = first;
-        for pixel in line.chunks_exact_mut(3) {
+        for pixel in line.as_chunks_mut::<3>().0 {
             let part = x1.min(left + 1.0) - x0.max(left);
             blend(pixel, paint(left + 0.5), part * cover);
             left += 1.0;

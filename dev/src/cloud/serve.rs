@@ -1,7 +1,6 @@
 //! Serves the local cloud over HTTP on loopback. Servers use it to call the cloud and to read prices and the bill. Each
 //! machine has a metadata service (IMDSv2) below `/machines/ID/`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -46,7 +45,7 @@ pub(super) async fn serve(cloud: LocalCloud, listener: TcpListener) {
         tokio::spawn(async move {
             let service = service_fn(move |request| {
                 let cloud = cloud.clone();
-                async move { Ok::<_, Infallible>(answer(&cloud, request).await) }
+                async move { Ok::<_, !>(answer(&cloud, request).await) }
             });
             let mut builder = hyper::server::conn::http1::Builder::new();
             builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);

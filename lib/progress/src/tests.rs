@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use bytes::Bytes;
 use http_body::Body as _;
 use http_body_util::{BodyExt as _, Full};
@@ -63,7 +65,7 @@ async fn writes_count_only_if_the_other_end_takes_them() {
         assert_eq!(far.read_exact(&mut [0; 100]).await.unwrap(), 100);
     });
     let (written, ()) = tokio::join!(progress.watch(LIMIT, near.write_all(&[0; 1000])), taken);
-    assert!(matches!(written, Ok(Ok(()))));
+    assert_matches!(written, Ok(Ok(())));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::io::Write as _;
 
 use super::*;
@@ -275,5 +276,5 @@ fn a_row_must_fit_its_columns() {
         Err(RowError::Mismatch("n".into(), "integer"))
     );
     assert_eq!(schema.cells("{\"m\":1}"), Err(RowError::Unknown("m".into())));
-    assert!(matches!(schema.cells("[1]"), Err(RowError::NoObject(_))));
+    assert_matches!(schema.cells("[1]"), Err(RowError::NoObject(_)));
 }

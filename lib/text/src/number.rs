@@ -136,6 +136,8 @@ pub fn short(text: Cow<'_, str>) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -193,6 +195,6 @@ mod tests {
         assert_eq!(plain("-1.234,5", Some(',')), "-1234.5");
         assert_eq!(plain("12 345", None), "12345");
         assert_eq!(plain("3,125E-02", Some(',')), "3.125E-02");
-        assert!(matches!(plain("0.0312", Some('.')), Cow::Borrowed(_)));
+        assert_matches!(plain("0.0312", Some('.')), Cow::Borrowed(_));
     }
 }

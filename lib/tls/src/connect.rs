@@ -1,7 +1,7 @@
 //! The calling end of a connection: [`connect`].
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -127,7 +127,8 @@ async fn dial(uri: &Uri, security: &Security, server: Option<u64>) -> io::Result
         return Ok(Stream::Plain(tcp().await?));
     };
     let config = live.loaded().client(server).map_err(io::Error::other)?;
-    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    // The name is only a hint for proxies; no check uses it. With an IP address in its place, TLS sends no hint.
+    let name = ServerName::try_from(host.to_owned()).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
     match TlsConnector::from(Arc::new(config))
         .connect(name, tcp().await?)
         .await

@@ -17,6 +17,7 @@ use rustls::{
 
 use crate::certificate::{Certificate, Refusal, Side};
 use crate::credentials::{Credentials, CredentialsError, Trust};
+use crate::crypto::crypto_provider;
 use crate::name::Who;
 
 /// How often the credential files are checked for changes.
@@ -172,9 +173,9 @@ impl Loaded {
             trust: self.trust.clone(),
             cluster: self.own.as_ref().map(|own| own.name.cluster.clone()),
             id,
-            provider: provider(),
+            provider: crypto_provider(),
         };
-        let builder = ClientConfig::builder_with_provider(provider())
+        let builder = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
@@ -196,10 +197,6 @@ impl Loaded {
     }
 }
 
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
 fn server(
     credentials: &Credentials,
     key: rustls::pki_types::PrivateKeyDer<'static>,
@@ -212,8 +209,10 @@ fn server(
             chain.push(authority.clone());
         }
     }
-    let auth = OptionalClientAuth { provider: provider() };
-    let mut config = ServerConfig::builder_with_provider(provider())
+    let auth = OptionalClientAuth {
+        provider: crypto_provider(),
+    };
+    let mut config = ServerConfig::builder_with_provider(crypto_provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(Arc::new(auth))

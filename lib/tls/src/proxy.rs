@@ -41,7 +41,7 @@ fn choose(proxy: &str, except: &str, server: &Uri) -> Option<Intercept> {
         return None;
     }
     let matcher = Matcher::builder().all(proxy).no(format!("localhost,{except}"));
-    matcher.build().intercept(server)
+    matcher.build_lossy().intercept(server)
 }
 
 /// Connects to a server with `CONNECT`. No error shows the proxy's password.

@@ -1,5 +1,6 @@
 //! Real connections on loopback: who gets through, who is refused, and with which reason.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -110,7 +111,7 @@ async fn a_client_is_refused_with_the_reason() {
         other => panic!("{other:?}"),
     };
     let expired = issued(&authority, &ada(), now - 2 * HOUR, &[&authority]);
-    assert!(matches!(why(expired).await, Refusal::Expired(_)));
+    assert_matches!(why(expired).await, Refusal::Expired(_));
     let early = issued(&authority, &ada(), now + 5 * HOUR, &[&authority]);
     let text = why(early).await.to_string();
     assert!(
@@ -159,7 +160,7 @@ async fn a_machine_whose_clock_is_an_hour_off_connects() {
     // Signed by a machine whose clock is an hour ahead of the verifying one.
     let ahead = issued(&authority, &ada(), SystemTime::now() + HOUR, &[&authority]);
     let client = Security::Tls(Arc::new(Live::new(ahead).unwrap()));
-    assert!(matches!(proof(&server, &client).await, Proof::Certificate(_)));
+    assert_matches!(proof(&server, &client).await, Proof::Certificate(_));
 }
 
 #[tokio::test]
@@ -174,7 +175,7 @@ async fn an_authority_is_replaced_while_both_are_trusted() {
     for authority in [&old, &new] {
         let client = issued(authority, &ada(), now, &[&old, &new]);
         let client = Security::Tls(Arc::new(Live::new(client).unwrap()));
-        assert!(matches!(proof(&server, &client).await, Proof::Certificate(_)));
+        assert_matches!(proof(&server, &client).await, Proof::Certificate(_));
     }
     // Give the server a certificate from the new authority, and let it stop trusting the old authority.
     server.replace(issued(&new, &own, now, &[&new])).unwrap();
@@ -245,7 +246,7 @@ async fn malformed_handshakes_harm_nobody_else() {
         }
     }
     let client = Security::Tls(live(&authority, &ada()));
-    assert!(matches!(proof(&server, &client).await, Proof::Certificate(_)));
+    assert_matches!(proof(&server, &client).await, Proof::Certificate(_));
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@
 //! crossings of each band's edge and as much time above that edge. The chain remembers only the current band: calm and
 //! turbulent periods are shorter than in reality, and there is no daily pattern.
 
-use rand::RngCore;
+use rand::Rng;
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
@@ -91,7 +91,7 @@ impl Band {
     }
 
     /// Draws a price in ten-thousandths of on-demand, and how many seconds it holds.
-    fn draw(&self, rng: &mut dyn RngCore) -> (u64, u64) {
+    fn draw(&self, rng: &mut dyn Rng) -> (u64, u64) {
         let part = draw_part(self.of, rng);
         let of = |values: &[u64]| values.get(part).copied().unwrap_or(0);
         let hold = ratio(of(&self.hold_s), self.shape.draw(rng), 1_000);
@@ -164,7 +164,7 @@ impl Jumps {
     }
 
     /// Generates a price series from `from` to `until`.
-    pub fn series(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn RngCore) -> Vec<Point> {
+    pub fn series(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn Rng) -> Vec<Point> {
         let mut points: Vec<Point> = Vec::new();
         let mut at = from;
         // Start in the price band with the most recorded outgoing transitions.
@@ -188,7 +188,7 @@ impl Jumps {
         points
     }
 
-    fn follow(&self, here: &Band, rng: &mut dyn RngCore) -> Option<&Band> {
+    fn follow(&self, here: &Band, rng: &mut dyn Rng) -> Option<&Band> {
         let all = here.next.iter().map(|(_, count)| u64::from(*count)).sum();
         let mut drawn = below(all, rng);
         let (to, _) = here.next.iter().find(|(_, count)| {

@@ -5,7 +5,7 @@
 //! figures: the share of time with a machine, and the losses per instance-hour. It has no daily patterns and no
 //! correlation between zones. Zones fail mostly independently, so each series needs a random generator of its own.
 
-use rand::RngCore;
+use rand::Rng;
 use rebound_core::types::SECOND;
 use serde::{Deserialize, Serialize};
 
@@ -60,7 +60,7 @@ impl CapacityModel {
     }
 
     /// Generates the capacity of one zone for `span` µs: 0 or 1 machine.
-    pub fn series(&self, span: u64, rng: &mut dyn RngCore) -> Capacity {
+    pub fn series(&self, span: u64, rng: &mut dyn Rng) -> Capacity {
         let (up, down) = (self.up_s.mean(), self.down_s.mean());
         let mut with = below(up.saturating_add(down), rng) < up;
         let mut changes = vec![(0, i64::from(with))];

@@ -1,6 +1,6 @@
 //! A distribution stored as a short list of values.
 
-use rand::RngCore;
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of values in the list that stores a distribution. More values would follow the tails better, but
@@ -69,7 +69,7 @@ impl Distribution {
     }
 
     /// Draws a random value from the distribution; 0 if there is nothing to draw.
-    pub fn draw(&self, rng: &mut dyn RngCore) -> u64 {
+    pub fn draw(&self, rng: &mut dyn Rng) -> u64 {
         self.means.get(draw_part(self.of, rng)).copied().unwrap_or(0)
     }
 }
@@ -82,7 +82,7 @@ pub(super) fn parts(len: usize) -> impl Iterator<Item = std::ops::Range<usize>> 
 
 /// Picks a random position in a sample of size `of`, all equally likely, and returns the index of the [`parts`] range
 /// that contains it.
-pub(super) fn draw_part(of: u32, rng: &mut dyn RngCore) -> usize {
+pub(super) fn draw_part(of: u32, rng: &mut dyn Rng) -> usize {
     let at = u128::from(below(u64::from(of), rng)) + 1;
     let parts = u128::from(of.min(VALUES_MAX as u32));
     ((at * parts).saturating_sub(1) / u128::from(of.max(1))) as usize
@@ -96,7 +96,7 @@ pub(super) fn mean_of(values: &[u64]) -> u64 {
 
 /// A random number below `bound`, or 0 if `bound` is 0. It uses no library function, because a library update could
 /// change the numbers that a seed produces.
-pub fn below(bound: u64, rng: &mut dyn RngCore) -> u64 {
+pub fn below(bound: u64, rng: &mut dyn Rng) -> u64 {
     ((u128::from(rng.next_u64()) * u128::from(bound)) >> 64) as u64
 }
 
@@ -124,10 +124,11 @@ mod tests {
         #[test]
         fn parts_are_as_likely_as_they_are_large(len in 1usize..200) {
             struct Step(u64);
-            impl rand::RngCore for Step {
-                fn next_u32(&mut self) -> u32 { 0 }
-                fn next_u64(&mut self) -> u64 { self.0 }
-                fn fill_bytes(&mut self, _: &mut [u8]) {}
+            impl rand::TryRng for Step {
+                type Error = !;
+                fn try_next_u32(&mut self) -> Result<u32, Self::Error> { Ok(0) }
+                fn try_next_u64(&mut self) -> Result<u64, Self::Error> { Ok(self.0) }
+                fn try_fill_bytes(&mut self, _: &mut [u8]) -> Result<(), Self::Error> { Ok(()) }
             }
             for at in 0..len {
                 // The smallest 64-bit random number that `below` maps to the position `at`.

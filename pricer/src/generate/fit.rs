@@ -1,6 +1,6 @@
 //! Fits models of prices and capacity to recorded data, and compares the series that a model generates with that data.
 
-use rand::RngCore;
+use rand::Rng;
 use rebound_core::types::{MicroUsd, Time};
 use serde::Serialize;
 
@@ -40,7 +40,7 @@ pub fn compare_prices(
     points: &[Point],
     end: Time,
     on_demand: MicroUsd,
-    rng: &mut dyn RngCore,
+    rng: &mut dyn Rng,
 ) -> Option<Compared<PriceStats>> {
     let recorded = stats::price(points, end, on_demand)?;
     let from = points.first()?.at;
@@ -57,7 +57,7 @@ pub fn compare_prices(
 /// if the recording has too little data.
 pub fn compare_capacity(
     all: &Capacity,
-    rng: &mut dyn RngCore,
+    rng: &mut dyn Rng,
 ) -> Option<(CapacityModel, Compared<CapacityStats>)> {
     let model = CapacityModel::fit(all)?;
     let recorded = stats::capacity(all)?;

@@ -3,7 +3,7 @@
 //! Generated prices have the recording's mean, range, changes per day and size of steps, but no drift over weeks. The
 //! further the price is from the mean, the more likely the next step leads back to the mean.
 
-use rand::RngCore;
+use rand::Rng;
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +84,7 @@ impl Steps {
     }
 
     /// Generates a price series from `from` to `until`.
-    pub fn series(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn RngCore) -> Vec<Point> {
+    pub fn series(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn Rng) -> Vec<Point> {
         let amount = |share: u64| {
             ratio(on_demand.0, share, MYRIAD * GRAIN)
                 .max(1)

@@ -86,7 +86,7 @@ pub struct Enrolled {
 /// Without the second part, the output is `()`.
 macro_rules! impl_write {
     ($type:ty, |$write:pat_param| $request:expr) => {
-        impl_write!($type, |$write| $request, (): _ => ());
+        impl_write!($type, |$write| $request, (): _reply => ());
     };
     ($type:ty, |$write:pat_param| $request:expr, $output:ty: $reply:pat => $value:expr) => {
         impl Write for $type {

@@ -1,5 +1,7 @@
 //! Requests about users and secrets.
 
+use std::assert_matches;
+
 use rebound_core::command::Command;
 use rebound_core::limits::TICK;
 use rebound_core::query::{AccessView, GetAccess};
@@ -72,15 +74,12 @@ fn before_the_upgrade_there_are_no_users() {
 fn what_users_ask_is_checked_before_it_is_written() {
     let mut stage = Stage::founded(3, |config| config.build.versions.newest = ACCESS);
     let done = change(&mut stage, set("ada")).expect("it is allowed");
-    assert!(
-        matches!(
-            done,
-            Answer::Applied {
-                reply: Reply::Done,
-                ..
-            }
-        ),
-        "{done:?}"
+    assert_matches!(
+        done,
+        Answer::Applied {
+            reply: Reply::Done,
+            ..
+        }
     );
     let ada = Subject::user("default", "ada");
     let secret = Command::SecretAdd {

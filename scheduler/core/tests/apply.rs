@@ -1,5 +1,7 @@
 //! Tests of log entries that are applied in another state, or at another time, than their leader expected.
 
+use std::assert_matches;
+
 use rebound_core::command::*;
 use rebound_core::event::{Cause, Fact};
 use rebound_core::plan::{Assign, AssignReason, Plan};
@@ -143,10 +145,7 @@ fn a_worker_whose_drain_is_taken_back_is_given_work() {
     apply(&mut state, Command::WorkerLeft { worker });
     let late = entry(1, Command::WorkerResume { worker });
     let gone = state.apply(state.applied() + 1, 1, Some(&late)).reply;
-    assert!(
-        matches!(gone, Err(CommandError::NotFound { what: "worker", .. })),
-        "{gone:?}"
-    );
+    assert_matches!(gone, Err(CommandError::NotFound { what: "worker", .. }));
 }
 
 /// Results that miss the deadline may be applied before the log entry that marks their tasks as late. They count as

@@ -1,6 +1,8 @@
 //! Limits, tested through simulated servers. Most are on requests of clients: a request at the limit is accepted; one
 //! just over it is refused, and the error names the field.
 
+use std::assert_matches;
+
 use rebound_core::command::*;
 use rebound_core::limits::*;
 use rebound_core::query::GetJob;
@@ -331,7 +333,7 @@ fn of_a_joining_worker() {
     let mut stage = stage();
     let mut both = |name, at_limit: fn(&mut Join), over: fn(&mut Join)| {
         let answer = ask(&mut stage, join(at_limit));
-        assert!(matches!(answer, Ok(Answer::Welcome { .. })), "{answer:?}");
+        assert_matches!(answer, Ok(Answer::Welcome { .. }));
         assert_eq!(field(ask(&mut stage, join(over))), name);
     };
     both(

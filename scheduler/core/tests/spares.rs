@@ -1,6 +1,8 @@
 //! Tests of spare machines, which are kept for bursts of work: they are stopped when idle, cost only their volume, and
 //! start only within the caps.
 
+use std::assert_matches;
+
 use rebound_core::command::*;
 use rebound_core::plan::{Release, ReleaseGrounds, Scale, Sizing, Start, StopSpare};
 use rebound_core::policy::HOUR;
@@ -104,7 +106,7 @@ fn a_stopped_machine_costs_its_volume_and_counts_for_no_cap_until_it_starts() {
         "what stands still is not in the books yet"
     );
     start(&mut run, &id);
-    assert!(matches!(spare(&run, &id), Some(Spare::Starting(..))));
+    assert_matches!(spare(&run, &id), Some(Spare::Starting(..)));
     assert_eq!(counts(&run), (1, 2), "it is reserved before the call");
     // An outdated list from the cloud still shows the machine as running.
     let running = |machine: &InstanceId, since| MachineObservation::Running {

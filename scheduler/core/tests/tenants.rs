@@ -1,5 +1,7 @@
 //! A tenant's estimates, refusals and reasons to wait do not depend on whether other environments have work.
 
+use std::assert_matches;
+
 use rebound_core::command::Deadline;
 use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::TICK;
@@ -66,10 +68,7 @@ fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, RequestError) {
 #[test]
 fn estimates_and_refusals_do_not_show_a_tenant_that_others_have_work() {
     let alone = told(true, false);
-    assert!(
-        matches!(alone, (Some(_), RequestError::Overloaded { .. })),
-        "{alone:?}"
-    );
+    assert_matches!(alone, (Some(_), RequestError::Overloaded { .. }));
     assert_eq!(told(true, true), alone);
     let (quiet, busy) = (told(false, false), told(false, true));
     assert!(

@@ -1,6 +1,7 @@
 //! Machines that do not help the photos for which they were bought: they are too small, lack the recogniser, or do not
 //! come.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use rebound_core::command::{AheadReason, Command, Open, Scale, Spec};
@@ -124,7 +125,7 @@ fn overdue_machines_are_replaced_twice_and_then_only_probes_go_out_until_one_joi
         "the pause is as long as the doubt is old"
     );
     let probe = rounds.after(60).1.buy.pop().unwrap();
-    assert!(matches!(probe.reason.ahead, Some(AheadReason::Probe(_))));
+    assert_matches!(probe.reason.ahead, Some(AheadReason::Probe(_)));
     rounds.run.machines(1);
     assert_eq!(rounds.after(1).0.control.doubts, Doubts::default());
 }

@@ -1,5 +1,7 @@
 //! Jobs of visits, through simulated servers.
 
+use std::assert_matches;
+
 use rebound_core::codec::client;
 use rebound_core::command::{Deadline, SetQuota};
 use rebound_core::limits::{TICK, VISIT_DEADLINE, VISIT_IDLE, VISIT_PRIORITY};
@@ -186,6 +188,6 @@ fn overload_refuses_no_photo_for_the_deadline_that_it_inherits() {
     }
     stage.advance(2 * SECOND);
     let own = job(|open| (open.priority, open.deadline) = (VISIT_PRIORITY, Deadline::In(VISIT_DEADLINE)));
-    assert!(matches!(ask(stage, own), Err(RequestError::Overloaded { .. })));
+    assert_matches!(ask(stage, own), Err(RequestError::Overloaded { .. }));
     assert_eq!(terms(stage, "", |_| {}), (VISIT_PRIORITY, Some(VISIT_DEADLINE)));
 }

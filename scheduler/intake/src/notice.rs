@@ -306,6 +306,8 @@ fn marked(name: &str, marker: &str) -> Option<Option<u64>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::json;
 
     use super::*;
@@ -440,6 +442,6 @@ mod tests {
         // Valid photos in the same message are still used.
         let all = heard(&json!({"Records": [record("ObjectCreated:Put", "a.jpg"), long()]}));
         assert_eq!(all.notices, [photo("shelf", "s3://shelf/a.jpg?etag=0a1b")]);
-        assert!(matches!(&all.errors[..], [why] if why.contains("longer than 4096 bytes")));
+        assert_matches!(&all.errors[..], [why] if why.contains("longer than 4096 bytes"));
     }
 }

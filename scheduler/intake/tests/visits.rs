@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rebound_core::command::{Command, Deadline, Entry, Spec};
 use rebound_core::records::Photos;
 use rebound_core::records::table::decode;

@@ -65,7 +65,7 @@ impl Books<'_> {
     fn date(&self, about: &str, at: Time) -> Date {
         let zone = TimeZone::get(self.zone(about)).unwrap_or(TimeZone::UTC);
         let at = Timestamp::from_microsecond(at.0 as i64).unwrap_or(Timestamp::MAX);
-        at.to_zoned(zone).date()
+        at.to_zoned_datetime(zone).date()
     }
 }
 

@@ -1,8 +1,6 @@
 //! The gRPC door. [`routes`] has the services for clients and agents, [`peers`] those for other servers. `guard` checks
 //! each caller before the request is read, and `calls` passes each call on to the service.
 
-use std::convert::Infallible;
-
 use rebound_core::codec::client;
 use rebound_core::reply::RequestError;
 use rebound_service::backend::FILE_BYTES_MAX;
@@ -115,7 +113,7 @@ pub(super) fn client_routes(agents: &AgentStreams, limits: &ConnLimits) -> Route
 /// Like [`Routes::add_service`], which takes a service's name from its type.
 fn with_service<S>(routes: Routes, name: &str, service: S) -> Routes
 where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible, Future: Send>,
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = !, Future: Send>,
     S: Clone + Send + Sync + 'static,
 {
     let service = service.map_request(|request: http::Request<_>| request.map(Body::new));

@@ -1,6 +1,5 @@
 //! The HTTP listener with `/metrics` and `/healthz`.
 
-use std::convert::Infallible;
 use std::sync::Weak;
 
 use bytes::Bytes;
@@ -73,7 +72,7 @@ pub async fn serve(listener: TcpListener, pages: Pages, mut stop: watch::Receive
             };
             let service = service_fn(move |request| {
                 let (pages, remote) = (pages.clone(), remote.clone());
-                async move { Ok::<_, Infallible>(answer(&request, &pages, &remote).await) }
+                async move { Ok::<_, !>(answer(&request, &pages, &remote).await) }
             });
             let mut builder = hyper::server::conn::http1::Builder::new();
             builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);

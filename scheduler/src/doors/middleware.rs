@@ -1,6 +1,5 @@
 //! Puts a check in front of a gRPC service. Start with [`Middleware`].
 
-use std::convert::Infallible;
 use std::task::{Context, Poll};
 
 use http::{Request, Response};
@@ -9,7 +8,7 @@ use tonic::codegen::{BoxFuture, Service};
 use tonic::server::NamedService;
 
 /// The coming response to a call. A refusal is a response too.
-pub type Answer = BoxFuture<Response<Body>, Infallible>;
+pub type Answer = BoxFuture<Response<Body>, !>;
 
 /// Sees each call of a service before its body is read.
 pub trait Middleware {
@@ -27,14 +26,14 @@ impl<M, S: NamedService> NamedService for Wrapped<M, S> {
 
 impl<M: Middleware, S> Service<Request<Body>> for Wrapped<M, S>
 where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S: Service<Request<Body>, Response = Response<Body>, Error = !>,
     S::Future: Send + 'static,
 {
     type Response = Response<Body>;
-    type Error = Infallible;
+    type Error = !;
     type Future = Answer;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), !>> {
         self.1.poll_ready(cx)
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rebound_core::limits::{FRAME_BYTES, FRAME_BYTES_MAX};
 use rebound_core::replica::SendSnapshot;
 use rebound_core::replica::is_append;

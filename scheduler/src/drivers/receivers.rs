@@ -81,8 +81,7 @@ impl ReportReceivers {
 /// A client for calls below `allowed`. Only calls over https use the proxy, and only they need the system's
 /// certificates of authorities. So a fault in either is a warning, and does not keep the server from starting.
 pub fn client(allowed: &[Url], proxy: Option<Proxy>) -> Result<Client, String> {
-    // Ignore the error: it means that a TLS provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    rebound_tls::install_crypto_provider();
     let warn = |fix: &str| {
         if allowed.iter().any(|url| url.scheme() == "https") {
             tracing::warn!(fix, "calls over https to webhooks or for ACME may fail");

@@ -13,6 +13,7 @@ use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use postcard::{DeserializerError, UnexpectedEnd};
 use rebound_core::leader::recording::{FORMAT, Record};
 use rebound_core::plan::MarketView;
 use rebound_core::records::table;
@@ -81,7 +82,7 @@ fn encode(record: &Record) -> Vec<u8> {
     bytes.split_off(1)
 }
 
-fn decode(bytes: &[u8]) -> postcard::Result<Record> {
+fn decode(bytes: &[u8]) -> Result<Record, DeserializerError<UnexpectedEnd, !>> {
     if let Ok((Record::Round(mut look), urgency, expected)) =
         table::decode(&[&[table::RECORD_FORMAT], bytes].concat())
     {
@@ -197,6 +198,8 @@ pub fn files(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rebound_core::leader::recording::ScalingRound;
     use rebound_core::plan::Fleet;
     use rebound_core::plan::Scale;
@@ -247,8 +250,8 @@ mod tests {
         fleet.urgency.asked.insert(SpecId(3), MicroUsd(0));
         fleet.urgency.soon.insert(SpecId(3), 600);
         fleet.urgency.fell_short = true;
-        let before_visits = postcard::to_allocvec(&(look(1), &fleet.urgency)).unwrap();
-        assert!(matches!(decode(&before_visits).unwrap(), Record::Round(round) if round.fleet == fleet));
+        let before_visits = postcard::to_vec(&(look(1), &fleet.urgency)).unwrap();
+        assert_matches!(decode(&before_visits).unwrap(), Record::Round(round) if round.fleet == fleet);
         fleet.expected.push(rebound_core::plan::Expected {
             env: EnvId(2),
             recogniser: "shelf".into(),
@@ -261,7 +264,7 @@ mod tests {
             Scale::default(),
         )))];
         assert_eq!(read(&written(&hasty, true)).unwrap(), hasty);
-        let older = postcard::to_allocvec(&hasty[0]).unwrap();
+        let older = postcard::to_vec(&hasty[0]).unwrap();
         assert_eq!(decode(&older).unwrap(), look(1));
         let by_older_builds: Record = postcard::from_bytes(&encode(&hasty[0])).unwrap();
         assert_eq!(by_older_builds, look(1));

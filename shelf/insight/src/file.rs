@@ -125,15 +125,17 @@ impl Builder {
                 blocks.push((format!("{}.{name}", table.name()), encode_block(column)?));
             }
         }
+        let mut bytes = MAGIC.to_vec();
+        postcard::to_extend(&blocks, &mut bytes).map_err(InsightError::unwritable)?;
         Ok(File {
             visits: self.visits(),
-            bytes: postcard::to_extend(&blocks, MAGIC.to_vec()).map_err(InsightError::unwritable)?,
+            bytes,
         })
     }
 }
 
 pub(crate) fn encode_block(value: &impl Serialize) -> Result<Vec<u8>, InsightError> {
-    let bytes = postcard::to_allocvec(value).map_err(InsightError::unwritable)?;
+    let bytes = postcard::to_vec(value).map_err(InsightError::unwritable)?;
     zstd::bulk::compress(&bytes, LEVEL).map_err(InsightError::unwritable)
 }
 

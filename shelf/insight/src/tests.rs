@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use jiff::civil::{Date, date};
 use serde_json::{Value, json};
 
@@ -200,7 +202,7 @@ fn bad_queries_and_files_are_refused() {
         (json!({"from": "2026-02-01", "to": "2026-01-01"}), "from"),
     ] {
         let refused = Scan::new(View::Share, serde_json::from_value(query).unwrap(), MONDAY).err();
-        assert!(matches!(refused, Some(InsightError::Invalid(named, _)) if named == field));
+        assert_matches!(refused, Some(InsightError::Invalid(named, _)) if named == field);
     }
     let whole = file(&[stock("a", "1", 1, "present")]);
     assert!((0..whole.len()).all(|end| Day::open(&[&whole[..end]]).is_err()));

@@ -69,8 +69,7 @@ impl Downloader {
     }
 
     fn with_timeout(timeout: Duration) -> Result<Downloader, Unusable> {
-        // Ignore the error: it means that a TLS provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        rebound_tls::install_crypto_provider();
         let client = Client::builder()
             .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
             .build();

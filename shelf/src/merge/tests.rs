@@ -5,7 +5,7 @@ mod store;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
 
 use super::{Fixture, fixtures, merge};
 use crate::geometry::Area;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::report::{Bound, DisplayCheck, PriceCheck, Ratio, Share, ShareKind, WhyNoPrice};
 
 use super::{Page, name, section};
 
 impl Page<'_> {
-    pub fn figures(&self) -> Markup {
+    pub fn figures(&self) -> Html {
         let (figures, texts) = (&self.report.figures, self.texts);
         let (stock, bounds) = (self.report.stock(), self.report.bounds());
         let bounds = [
@@ -50,14 +50,14 @@ impl Page<'_> {
         };
         let is_doubtful = self.report.all_displays().any(DisplayCheck::is_doubtful);
         let content = html! {
-            (list(&rows))
+            (list(rows))
             @if is_doubtful { p { (texts.displays_twice) } }
         };
-        section(texts.figures, &content)
+        section(texts.figures, content)
     }
 
     /// The shares of each category: brands, manufacturers, and what was not recognised.
-    pub fn shares(&self) -> Markup {
+    pub fn shares(&self) -> Html {
         let categories = self
             .report
             .shares
@@ -73,14 +73,14 @@ impl Page<'_> {
                 @if category[0].uncertain { p { (self.texts.shares_uncertain) } }
                 @for owners in category.chunk_by(|one, next| one.kind == next.kind) {
                     @if owners[0].kind != ShareKind::Unknown { h4 { ((self.texts.share_kind)(owners[0].kind)) } }
-                    (list(&html! { @for share in owners { (self.share(share)) } }))
+                    (list(html! { @for share in owners { (self.share(share)) } }))
                 }
             }
         };
-        section(self.texts.shares, &content)
+        section(self.texts.shares, content)
     }
 
-    fn share(&self, share: &Share) -> Markup {
+    fn share(&self, share: &Share) -> Html {
         let owner = match share.kind {
             ShareKind::Unknown => html! { ((self.texts.share_kind)(share.kind)) },
             ShareKind::Brand | ShareKind::Manufacturer => name(&share.name),
@@ -101,7 +101,7 @@ impl Page<'_> {
     }
 
     /// The report's prices, the wrong ones first.
-    pub fn prices(&self) -> Markup {
+    pub fn prices(&self) -> Html {
         let (wrong, others): (Vec<_>, Vec<_>) = self
             .report
             .prices
@@ -117,10 +117,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.prices, &content)
+        section(self.texts.prices, content)
     }
 
-    fn price_table(&self, prices: &[&PriceCheck]) -> Markup {
+    fn price_table(&self, prices: &[&PriceCheck]) -> Html {
         html! {
             table {
                 tr {
@@ -139,19 +139,19 @@ impl Page<'_> {
         }
     }
 
-    pub fn planograms(&self) -> Markup {
+    pub fn planograms(&self) -> Html {
         let texts = self.texts;
         let content = html! {
             @for check in &self.report.planograms {
                 h3 { (name(&check.planogram)) }
-                (list(&html! {
+                (list(html! {
                     (self.ratio(&html! { (texts.present) }, check.present))
                     (self.ratio(&html! { (texts.right_shelf) }, check.right_shelf))
                     (self.ratio(&html! { (texts.right_position) }, check.right_position))
                 }))
                 @if !check.shelves.is_empty() {
                     h4 { (texts.right_position) }
-                    (list(&html! {
+                    (list(html! {
                         @for shelf in &check.shelves {
                             (self.ratio(&html! { ((texts.shelf)(shelf.bay, shelf.shelf)) }, shelf.right_position))
                         }
@@ -159,12 +159,12 @@ impl Page<'_> {
                 }
             }
         };
-        section(texts.planograms, &content)
+        section(texts.planograms, content)
     }
 
     /// The page's section on what could not be checked. It lists the unchecked products and prices, grouped by reason,
     /// and then each unchecked planogram and display with its reason.
-    pub fn not_checked(&self) -> Markup {
+    pub fn not_checked(&self) -> Html {
         let mut reasons: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for product in &self.report.not_checked {
             reasons
@@ -213,10 +213,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.not_checked, &content)
+        section(self.texts.not_checked, content)
     }
 
-    fn ratio(&self, label: &Markup, ratio: Ratio) -> Markup {
+    fn ratio(&self, label: &Html, ratio: Ratio) -> Html {
         row(
             label,
             &self.parts(ratio),
@@ -232,7 +232,7 @@ impl Page<'_> {
 }
 
 /// A list item that shows a share of 0 to 1 in words and as a bar, with a line at the target.
-fn row(label: &Markup, details: &str, value: &str, share: f64, target: Option<f64>) -> Markup {
+fn row(label: &Html, details: &str, value: &str, share: f64, target: Option<f64>) -> Html {
     html! {
         li {
             span { (label) " " small { (details) } }
@@ -246,11 +246,11 @@ fn row(label: &Markup, details: &str, value: &str, share: f64, target: Option<f6
 }
 
 /// The product's name, or its SKU if it has no name.
-fn product_name(product: &str, sku: &str) -> Markup {
+fn product_name(product: &str, sku: &str) -> Html {
     name(if product.is_empty() { sku } else { product })
 }
 
 /// A list of [`row`]s; nothing if there are none.
-fn list(rows: &Markup) -> Markup {
-    html! { @if !rows.0.is_empty() { ul.shares { (rows) } } }
+fn list(rows: Html) -> Html {
+    super::wrap(rows, |rows| html! { ul.shares { (rows) } })
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::report::Report;
 
@@ -30,7 +30,7 @@ impl Images {
 
 impl Page<'_> {
     /// Defines `#shelf-N` for each photo that was read, and `#picture-DIGEST` for each picture.
-    pub fn definitions(&self) -> Markup {
+    pub fn definitions(&self) -> Html {
         let photos = (0..).zip(&self.report.shelves);
         let shelves = photos.filter_map(|(index, photo)| Some((index, photo.shelf.as_ref()?)));
         html! {
@@ -55,7 +55,7 @@ impl Page<'_> {
     }
 
     /// A product's picture, if there is one, and its number.
-    pub fn product(&self, sku: &str) -> Markup {
+    pub fn product(&self, sku: &str) -> Html {
         let digest = self
             .report
             .product(sku)

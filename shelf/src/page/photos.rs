@@ -1,7 +1,7 @@
 //! The page's section of whole photos, with a mark on each pack that was found and on each place where the rep must
 //! act. Start with [`Page::photos`].
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::geometry::Area;
 use crate::report::{Action, Overlap, PhotoShelf};
@@ -13,7 +13,7 @@ use super::{Page, name, section};
 impl Page<'_> {
     /// The page's section that shows all photos. Each action that the rep must take is marked by its number on a photo.
     /// The section also says which photos overlap.
-    pub fn photos(&self) -> Markup {
+    pub fn photos(&self) -> Html {
         let numbers = |overlap: &Overlap| overlap.photos.map(|photo| photo as usize + 1);
         // Photos may overlap so little that they have no whole facing in common.
         let overlaps = self.report.overlaps.iter();
@@ -46,10 +46,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.photos, &content)
+        section(self.texts.photos, content)
     }
 
-    fn photo(&self, index: u32, photo: &PhotoShelf) -> Markup {
+    fn photo(&self, index: u32, photo: &PhotoShelf) -> Html {
         let place = |action: &Action| {
             let to = action.to.map(|to| (to.photo, to.area));
             let (photo, area) = to.or(action.photo.zip(action.area))?;
@@ -75,7 +75,7 @@ impl Page<'_> {
     }
 
     /// The names of a photo's packs. Equal neighbours share one, which gives it more room.
-    fn names(&self, shelf: &Shelf) -> Markup {
+    fn names(&self, shelf: &Shelf) -> Html {
         let is_same = |one: &Facing, next: &Facing| {
             let is_near = next.area.left.saturating_sub(one.area.right) < one.area.width() / 2;
             (one.row, &one.sku, &one.family, &one.brand) == (next.row, &next.sku, &next.family, &next.brand)
@@ -97,7 +97,7 @@ impl Page<'_> {
 }
 
 /// Frames around what was found on a photo.
-fn outlines(shelf: &Shelf) -> Markup {
+fn outlines(shelf: &Shelf) -> Html {
     let packs = |is_named: bool| {
         let facings = shelf
             .facings

@@ -1,7 +1,7 @@
 //! The rep's to-do list: photos to take again, actions and questions, each with its place. The rep can tick off retakes
 //! and actions. The browser keeps the ticks while the tab is open, and sends them nowhere.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::report::{Action, Question};
 use crate::visit::Answer;
@@ -13,7 +13,7 @@ use super::{Page, name, section};
 const NAME: &str = "\u{fffc}";
 
 impl Page<'_> {
-    pub fn retakes(&self) -> Markup {
+    pub fn retakes(&self) -> Html {
         let retakes = &self.report.retakes;
         let list = html! {
             @if !retakes.is_empty() {
@@ -27,10 +27,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.retakes, &list)
+        section(self.texts.retakes, list)
     }
 
-    pub fn requests(&self) -> Markup {
+    pub fn requests(&self) -> Html {
         let requests = &self.report.requests;
         let list = html! {
             @if !requests.is_empty() {
@@ -41,10 +41,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.requests, &list)
+        section(self.texts.requests, list)
     }
 
-    pub fn actions(&self) -> Markup {
+    pub fn actions(&self) -> Html {
         let actions = &self.report.actions;
         let nothing = if !self.report.complete && !self.report.is_partial() {
             self.labels.no_actions_yet
@@ -67,11 +67,11 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.actions, &list)
+        section(self.texts.actions, list)
     }
 
     /// Where to act. A move shows where the pack goes, and then where it stands.
-    fn places(&self, action: &Action) -> Markup {
+    fn places(&self, action: &Action) -> Html {
         let caption = |text: &str| html! { @if action.to.is_some() { b { (text) } " " } };
         html! {
             @if let Some(to) = action.to {
@@ -83,7 +83,7 @@ impl Page<'_> {
         }
     }
 
-    pub fn gaps(&self) -> Markup {
+    pub fn gaps(&self) -> Html {
         let list = html! {
             @if !self.report.gaps.is_empty() {
                 ul.todo {
@@ -100,10 +100,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.gaps, &list)
+        section(self.texts.gaps, list)
     }
 
-    pub fn questions(&self) -> Markup {
+    pub fn questions(&self) -> Html {
         let questions = &self.report.questions;
         let some = |later: bool| {
             html! {
@@ -119,10 +119,10 @@ impl Page<'_> {
                 }
             }
         };
-        section(self.texts.questions, &list)
+        section(self.texts.questions, list)
     }
 
-    fn question(&self, question: &Question) -> Markup {
+    fn question(&self, question: &Question) -> Html {
         html! {
             div.ask {
                 (self.product(&question.sku))
@@ -146,7 +146,7 @@ impl Page<'_> {
     }
 
     /// A to-do item with a checkbox. The checkbox is named `id`, so that the browser can restore its state.
-    fn task(&self, id: &str, answer: Option<&Answer>, text: &Markup) -> Markup {
+    fn task(&self, id: &str, answer: Option<&Answer>, text: &Html) -> Html {
         html! {
             label {
                 input type="checkbox" name=(id) checked[answer.is_some()];
@@ -156,7 +156,7 @@ impl Page<'_> {
         }
     }
 
-    fn answer(&self, answer: Option<&Answer>) -> Markup {
+    fn answer(&self, answer: Option<&Answer>) -> Html {
         html! {
             @if let Some(answer) = answer {
                 p.answer {
@@ -168,13 +168,13 @@ impl Page<'_> {
     }
 
     /// The action's priority and the sentence of [`Action::text`].
-    fn sentence(&self, action: &Action) -> Markup {
+    fn sentence(&self, action: &Action) -> Html {
         html! { (action.priority) ". " (with_name(&(self.texts.action)(NAME, &action.task), &action.name)) }
     }
 }
 
 /// A sentence with the product's name in bold in the place of [`NAME`].
-fn with_name(sentence: &str, product: &str) -> Markup {
+fn with_name(sentence: &str, product: &str) -> Html {
     let (before, after) = sentence.split_once(NAME).unwrap_or((sentence, ""));
     html! { (before) b { (name(product)) } (after) }
 }

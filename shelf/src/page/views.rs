@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::geometry::Area;
 use crate::shelf::Shelf;
@@ -21,7 +21,7 @@ pub enum Zoom {
 
 impl Page<'_> {
     /// A view of a photo with `area` marked. It links to the whole photo. `caption` goes before the photo's number.
-    pub fn view(&self, index: u32, area: Option<Area>, zoom: Zoom, caption: &Markup) -> Markup {
+    pub fn view(&self, index: u32, area: Option<Area>, zoom: Zoom, caption: &Html) -> Html {
         let Some(photo) = self.report.shelves.get(index as usize) else {
             return html! {};
         };
@@ -84,7 +84,7 @@ pub fn size(shelf: &Shelf) -> (u32, u32) {
 
 /// A photo, or a [`window`] of it, with marks in the photo's pixels. The text beside it says the same, so screen readers
 /// leave it out.
-pub fn canvas(index: u32, shelf: &Shelf, window: Option<[i64; 4]>, marks: &Markup) -> Markup {
+pub fn canvas(index: u32, shelf: &Shelf, window: Option<[i64; 4]>, marks: &Html) -> Html {
     let (width, height) = size(shelf);
     let [left, top, width, height] = window.unwrap_or([0, 0, width.into(), height.into()]);
     html! {
@@ -96,7 +96,7 @@ pub fn canvas(index: u32, shelf: &Shelf, window: Option<[i64; 4]>, marks: &Marku
 }
 
 /// A photo's displays, facings, tags and gaps as grey boxes.
-pub fn drawing(shelf: &Shelf) -> Markup {
+pub fn drawing(shelf: &Shelf) -> Html {
     html! {
         @if !shelf.displays.is_empty() {
             path.displays d=(boxes(shelf.displays.iter().map(|display| display.area))) {}
@@ -108,7 +108,7 @@ pub fn drawing(shelf: &Shelf) -> Markup {
 }
 
 /// Marks a place. A white line around the mark keeps it visible on packs of any colour.
-pub fn spot(area: Area) -> Markup {
+pub fn spot(area: Area) -> Html {
     let path = boxes([area].into_iter());
     html! { path.halo d=(path) {} path.spot d=(path) {} }
 }

@@ -44,7 +44,7 @@ impl Label {
     pub fn around(print: Print, text: &Text<'_>) -> Label {
         Label {
             // The photo's edge may cut off a price: `2,90` may be what is left of `12,90`.
-            print: Some(print).filter(|_| !text.is_cut),
+            print: (!text.is_cut).then_some(print),
             spot: text.spot,
             area: text.area,
             height: Some(text.spot.height()),

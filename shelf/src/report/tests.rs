@@ -499,8 +499,8 @@ fn what_two_photos_show_counts_once() {
     let catalogue = catalogue().must_stock(&[("nut", 3, 0)]).prices(&[("nut", 249)]);
     let mut visited = Visited::new(catalogue, &["oat nut*2=299", "nut*2=299 corn"]);
     let second = visited.shelves[1].as_mut().unwrap();
-    for index in 0..2 {
-        second.facings[index].duplicate_of = Some(ItemRef {
+    for (index, facing) in second.facings[..2].iter_mut().enumerate() {
+        facing.duplicate_of = Some(ItemRef {
             photo: 0,
             index: index as u32 + 1,
         });

@@ -1,5 +1,7 @@
 //! The leader's part in galleries, with three servers and a worker that the test plays.
 
+use std::assert_matches;
+
 use rebound_proto::v1;
 use rebound_proto::v1::galleries_client::GalleriesClient;
 use rebound_proto::v1::gallery_reply::Next;
@@ -118,7 +120,7 @@ fn one_worker_builds_a_gallery_which_outlives_the_leader_and_follows_the_picture
             ..claim.clone()
         };
         let waits = ask(&cluster, leader, &second, None).await.unwrap();
-        assert!(matches!(waits, Next::Wait(_)), "{waits:?}");
+        assert_matches!(waits, Next::Wait(_));
         build(&cluster, follower, &claim, first, b"gallery 1", &[b"back"]).await;
 
         let stopped = leader;

@@ -299,6 +299,8 @@ impl File {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rebound_dev::command::market::Load;
     use rebound_sim::play::POOL_ROOM;
 
@@ -341,7 +343,7 @@ mod tests {
         assert_eq!(play.market.pools, ["c5*"]);
         assert!(play.known_speeds && play.arrivals.is_some() && play.throughput.is_some());
         let play = with("--load steady --photo-seconds 3 --unmeasured");
-        assert!(matches!(play.market.load, Load::Steady));
+        assert_matches!(play.market.load, Load::Steady);
         assert!(!play.known_speeds && play.arrivals.is_none() && play.throughput.is_none());
     }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use rebound_core::state::Choice;
 
 use super::*;
@@ -55,10 +57,7 @@ fn a_token_gives_the_same_machines_and_takes_no_other_request() {
     let first = ids(cloud.call(0, &launch(3, "t"), Time));
     assert_eq!(ids(cloud.call(9, &launch(3, "t"), Time)), first);
     assert_eq!(cloud.live().count(), 3);
-    assert!(matches!(
-        cloud.call(9, &launch(2, "t"), Time),
-        CloudOutcome::Refused { .. }
-    ));
+    assert_matches!(cloud.call(9, &launch(2, "t"), Time), CloudOutcome::Refused { .. });
     assert_ne!(ids(cloud.call(9, &launch(3, "u"), Time)), first);
 }
 
@@ -96,10 +95,10 @@ fn lists_lag_behind_and_what_is_not_shown_cannot_be_ended() {
         region: "r".into(),
         machines,
     };
-    assert!(matches!(cloud.call(0, &end, Time), CloudOutcome::Retry { .. }));
+    assert_matches!(cloud.call(0, &end, Time), CloudOutcome::Retry { .. });
     let later = 301 * SECOND;
     assert_eq!(shown(&mut cloud, later).len(), 4);
-    assert!(matches!(cloud.call(later, &end, Time), CloudOutcome::Terminating));
+    assert_matches!(cloud.call(later, &end, Time), CloudOutcome::Terminating);
     assert!(
         shown(&mut cloud, later)
             .iter()
@@ -127,13 +126,10 @@ fn a_spell_is_over_at_its_end_and_what_is_healed_is_well() {
     let mut cloud = cloud(kind());
     cloud.inject(CloudFault::Throttle, SECOND, 1_000_000);
     let outcome = |cloud: &mut SimCloud, now, token| cloud.call(now, &launch(1, token), Time);
-    assert!(matches!(outcome(&mut cloud, 0, "t"), CloudOutcome::Retry { .. }));
+    assert_matches!(outcome(&mut cloud, 0, "t"), CloudOutcome::Retry { .. });
     assert_eq!(ids(outcome(&mut cloud, SECOND, "t")).0.len(), 1);
     cloud.inject(CloudFault::Throttle, 9 * SECOND, 1_000_000);
-    assert!(matches!(
-        outcome(&mut cloud, 2 * SECOND, "u"),
-        CloudOutcome::Retry { .. }
-    ));
+    assert_matches!(outcome(&mut cloud, 2 * SECOND, "u"), CloudOutcome::Retry { .. });
     cloud.heal();
     assert_eq!(ids(outcome(&mut cloud, 2 * SECOND, "u")).0.len(), 1);
 }

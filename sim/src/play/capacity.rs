@@ -121,7 +121,8 @@ fn rooms(capacity: &Capacity, machines: u32, first: Time, (from, until): (Time, 
     let of_one = max.is_none_or(|max| max <= 1);
     let room = |units: u32| if of_one { units.min(1) * machines } else { units };
     // There are no machines before the recording's first entry.
-    let begins = Some((0, 0)).filter(|_| capacity.points.first().is_none_or(|(at, _)| *at > 0));
+    let begins_later = capacity.points.first().is_none_or(|(at, _)| *at > 0);
+    let begins = begins_later.then_some((0, 0));
     let long = capacity.end.max(SHORTEST);
     let from = from.0.saturating_sub(BEFORE).max(first.0);
     let until = until.0.saturating_add(AFTER);

@@ -1,7 +1,7 @@
 //! Charts with lines over time, or with points. The lines are SVG that stretches with the page. All text is HTML around
 //! them, so that it stays readable at any width.
 
-use maud::{Markup, Render, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::grouped;
@@ -152,9 +152,9 @@ fn label(value: f64) -> String {
     grouped(text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-impl Render for Chart {
+impl Chart {
     /// The chart as HTML: its legend, its axes, and its lines as SVG.
-    fn render(&self) -> Markup {
+    pub(super) fn render(&self) -> Html {
         let points = || self.lines.iter().flat_map(|line| &line.points);
         let marks = self.lines.iter().all(|line| line.marks);
         let mut wide = Axis::of(points().map(|point| point.0), marks);
@@ -186,16 +186,14 @@ impl Render for Chart {
             }
         }
     }
-}
 
-impl Chart {
     /// Each line with its colour, and whether an earlier line has that colour too.
     fn coloured(&self) -> impl Iterator<Item = (&Line, &'static str, bool)> {
         let lines = self.lines.iter().enumerate();
         lines.map(|(at, line)| (line, COLOURS[at % COLOURS.len()], at >= COLOURS.len()))
     }
 
-    fn legend(&self) -> Markup {
+    fn legend(&self) -> Html {
         let kind = |line: &Line, repeats: bool| match (line.marks, repeats) {
             (true, true) => "ring",
             (true, false) => "dot",
@@ -210,7 +208,7 @@ impl Chart {
         }
     }
 
-    fn svg(&self, wide: &Axis, high: &Axis) -> Markup {
+    fn svg(&self, wide: &Axis, high: &Axis) -> Html {
         let x = |value: f64| (wide.place(value) * SIZE).round();
         let y = |value: f64| ((1.0 - high.place(value)) * SIZE).round();
         let places = |line: &Line, text: fn(f64, f64) -> String| {

@@ -53,7 +53,7 @@ const MAY_NAME: &[(&str, &str)] = &[
         "api core insight memory pictures proto scheduler service shelf shelf-service strip text turns web",
     ),
     ("rebound-client", "progress proto tls"),
-    ("rebound-pictures", "client jpeg shelf text"),
+    ("rebound-pictures", "client jpeg shelf text tls"),
     ("rebound-aws", "progress"),
     ("rebound-cloudwatch", "aws"),
     ("rebound-pricer", "core needs text"),
@@ -62,7 +62,7 @@ const MAY_NAME: &[(&str, &str)] = &[
         "aws console core ec2-program pricer text",
     ),
     ("rebound-ec2", "core pricer"),
-    ("rebound-ec2-program", "aws core ec2 local-ec2 pricer sim"),
+    ("rebound-ec2-program", "aws core ec2 local-ec2 pricer sim tls"),
     ("rebound-intake", "core text"),
     (
         "rebound-service",
@@ -104,11 +104,11 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound",
-        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer progress proto scheduler shelf shelf-service shelf-web tables text",
+        "agent-protocol api aws client console core dev ec2 insight memory pictures pricer progress proto scheduler shelf shelf-service shelf-web tables text tls",
     ),
     (
         "rebound-tests",
-        "core needs photos pricer proto scheduler service shelf shelf-service sim tidy world",
+        "core needs photos pricer proto scheduler service shelf shelf-service sim tidy tls world",
     ),
 ];
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rebound_core::limits::{ANSWERS_QUIET, LOG_KEEP_ENTRIES, REPORT_AGAIN};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;

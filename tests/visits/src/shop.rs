@@ -2,7 +2,7 @@
 //! thing is.
 
 use bytes::Bytes;
-use rand::Rng;
+use rand::{Rng, RngExt as _};
 use rebound_service::backend::Digest;
 use rebound_shelf::catalogue::{Catalogue, MustStock, Product, Store};
 use serde_json::{Value, json};

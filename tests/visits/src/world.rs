@@ -9,7 +9,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rebound_core::types::{MILLISECOND, SECOND};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;

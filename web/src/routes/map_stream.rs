@@ -1,7 +1,6 @@
 //! Streams the map's frames. One task for each audience fetches them, and all pages of that audience share the bytes.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -151,7 +150,7 @@ async fn map_events(
                 None,
             ),
         };
-        Some((Ok::<_, Infallible>(event), watcher))
+        Some((Ok::<_, !>(event), watcher))
     });
     // The second header keeps nginx from holding events back.
     let headers = [("content-type", "text/event-stream"), ("x-accel-buffering", "no")];

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 /// An archive with these entries. It writes paths as they are, which the library's builder would refuse.
@@ -76,10 +78,7 @@ fn absolute_paths_stay_inside() {
 fn a_file_beyond_the_stated_size_is_refused_by_its_header() {
     let bytes = archive(&[file("a", &"x".repeat(5_000))]);
     assert!(check(&bytes[..], bytes.len() as u64).is_ok());
-    assert!(matches!(
-        check(&bytes[..512], 4_999),
-        Err(LayerError::TooLarge(4_999))
-    ));
+    assert_matches!(check(&bytes[..512], 4_999), Err(LayerError::TooLarge(4_999)));
 }
 
 #[test]
@@ -89,7 +88,7 @@ fn a_recognisers_folder_has_no_symbolic_links() {
         archive(&[(EntryType::Symlink, "sample", "/key")]),
     );
     let refused = unpack(&bytes[..], 1 << 20, Target::Folder, dir.path());
-    assert!(matches!(refused, Err(LayerError::Outside(_))));
+    assert_matches!(refused, Err(LayerError::Outside(_)));
 }
 
 #[test]

@@ -131,8 +131,7 @@ impl<'a> Client<'a> {
         } else {
             stated
         };
-        // Ignore the error: it means that a TLS provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        rebound_tls::install_crypto_provider();
         Ok(Client {
             http: http_client(0).map_err(|error| format!("no HTTP client: {error}"))?,
             keeping: OnceCell::new(),

@@ -75,7 +75,8 @@ impl Area {
 pub fn planes(picture: &RgbImage) -> Vec<f32> {
     let mut planes = Vec::with_capacity(picture.len());
     for channel in 0..3 {
-        planes.extend(picture.chunks_exact(3).map(|pixel| f32::from(pixel[channel])));
+        let (pixels, _) = picture.as_chunks::<3>();
+        planes.extend(pixels.iter().map(|pixel| f32::from(pixel[channel])));
     }
     planes
 }

@@ -333,7 +333,7 @@ impl GraphRewriter {
         };
         let with = |x: &String, number: &String| {
             let is_weight = self.weights.contains_key(x);
-            Some((x.clone(), self.number(number)?)).filter(|_| !is_weight)
+            (!is_weight).then_some((x.clone(), self.number(number)?))
         };
         with(a, b).or_else(|| with(b, a))
     }

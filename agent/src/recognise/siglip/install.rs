@@ -169,8 +169,7 @@ async fn published(args: &FetchArgs, (name, sha256): Pinned) -> Result<Vec<u8>, 
 }
 
 async fn download(url: &str) -> reqwest::Result<Vec<u8>> {
-    // Ignore the error: it means that a TLS provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    rebound_tls::install_crypto_provider();
     let client = reqwest::Client::builder().read_timeout(SILENCE).build()?;
     let (mut response, mut bytes) = (client.get(url).send().await?.error_for_status()?, Vec::new());
     while bytes.len() < DOWNLOAD_MAX

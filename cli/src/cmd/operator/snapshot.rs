@@ -6,7 +6,7 @@ mod save;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rebound_client::Credentials;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{counted, time, to_the_second};

@@ -122,6 +122,7 @@ impl Buckets {
     }
 
     /// Sends a request. If S3 answers that the bucket is in another region, sends it again there.
+    #[expect(clippy::result_large_err, reason = "callers match on the SDK's own error")]
     pub(super) async fn send<A, E, Sent>(
         &self,
         bucket: &str,

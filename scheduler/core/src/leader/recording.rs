@@ -170,7 +170,7 @@ mod tests {
             round
         });
         let written: Vec<Vec<u8>> = looks
-            .map(|round| postcard::to_allocvec(&Record::Round(Box::new(round))).unwrap())
+            .map(|round| postcard::to_vec(&Record::Round(Box::new(round))).unwrap())
             .collect();
         assert!(written[1].len() < written[0].len() && written[2].len() == written[0].len());
         let mut before = None;

@@ -196,8 +196,8 @@ mod tests {
     fn it_is_stored_like_the_map_of_earlier_recordings() {
         let pools = ["a", "b", "c"].map(pool).into();
         let sparse = ByPool::over(&pools, |position| (position != 1).then_some(position));
-        let bytes = postcard::to_allocvec(&BTreeMap::from([(pool("a"), 0usize), (pool("c"), 2)])).unwrap();
-        assert_eq!(postcard::to_allocvec(&sparse).unwrap(), bytes);
+        let bytes = postcard::to_vec(&BTreeMap::from([(pool("a"), 0usize), (pool("c"), 2)])).unwrap();
+        assert_eq!(postcard::to_vec(&sparse).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<ByPool<usize>>(&bytes).unwrap(), sparse);
     }
 

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use croner::Cron;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{ENV_RULES_MAX, SCHEDULE_TEXT_MAX, SCHEDULE_TYPES_MAX, SCHEDULES_MAX};
@@ -71,6 +71,17 @@ pub(super) fn is_type(name: &str) -> bool {
             .is_some_and(|(family, size)| part(family) && part(size))
 }
 
+/// Reads a cron expression. It skips a stray comma, as in `0 8,12, * * *`: stored policies may have one, and croner
+/// refuses it.
+fn parse_cron(text: &str) -> Option<Cron> {
+    let tidy = |part: &str| {
+        let entries: Vec<&str> = part.split(',').filter(|entry| !entry.is_empty()).collect();
+        (!entries.is_empty()).then(|| entries.join(","))
+    };
+    let parts: Option<Vec<String>> = text.split_whitespace().map(tidy).collect();
+    Cron::from_str(&parts?.join(" ")).ok()
+}
+
 /// Says which part of an invalid cron expression is wrong.
 fn describe_error(cron: &str) -> String {
     let parts: Vec<&str> = cron.split_whitespace().collect();
@@ -83,7 +94,7 @@ fn describe_error(cron: &str) -> String {
     let is_wrong = |at: &usize| {
         let mut alone = ["*"; CRON_PARTS.len()];
         alone[*at] = parts[*at];
-        Cron::from_str(&alone.join(" ")).is_err()
+        parse_cron(&alone.join(" ")).is_none()
     };
     match (0..parts.len()).find(is_wrong) {
         Some(at) => {
@@ -101,11 +112,13 @@ pub(super) fn check_zone(name: &str) -> Result<TimeZone, String> {
 
 /// Says what is wrong with a cron expression.
 pub(super) fn check_cron(text: &str, zone: TimeZone) -> Result<(), String> {
-    let Ok(cron) = Cron::from_str(text) else {
+    let Some(cron) = parse_cron(text) else {
         let why = describe_error(text);
         return Err(format!("is {text:?}: {why}; write one such as 45 8 * * 1-5"));
     };
-    let sample = Timestamp::from_second(SAMPLE).ok().map(|at| at.to_zoned(zone));
+    let sample = Timestamp::from_second(SAMPLE)
+        .ok()
+        .map(|at| at.to_zoned_datetime(zone));
     if sample.is_none_or(|at| cron.find_next_occurrence(&at, false).is_err()) {
         return Err(format!("is {text:?}: it never fires"));
     }
@@ -126,14 +139,19 @@ pub(super) fn next(cron: &str, time_zone: &str, from: Time) -> Option<Time> {
     })
 }
 
-fn search(cron: &str, time_zone: &str, at: Time, find: fn(&Cron, &Zoned) -> Option<Zoned>) -> Option<Time> {
+fn search(
+    cron: &str,
+    time_zone: &str,
+    at: Time,
+    find: fn(&Cron, &ZonedDateTime) -> Option<ZonedDateTime>,
+) -> Option<Time> {
     let at = zoned(at, TimeZone::get(time_zone).ok()?)?;
     let found = READ.with_borrow_mut(|read| {
         if !read.contains_key(cron) {
             if read.len() >= READ_MAX {
                 read.clear();
             }
-            read.insert(cron.to_owned(), Cron::from_str(cron).ok());
+            read.insert(cron.to_owned(), parse_cron(cron));
         }
         find(read.get(cron)?.as_ref()?, &at)
     })?;
@@ -245,9 +263,9 @@ pub fn check_numbers(all: &[Schedule]) -> Result<(), CommandError> {
     all.iter().try_for_each(Schedule::check_numbers)
 }
 
-fn zoned(at: Time, zone: TimeZone) -> Option<Zoned> {
+fn zoned(at: Time, zone: TimeZone) -> Option<ZonedDateTime> {
     let at = Timestamp::from_microsecond(i64::try_from(at.0).ok()?).ok()?;
-    Some(at.to_zoned(zone))
+    Some(at.to_zoned_datetime(zone))
 }
 
 /// True if this time zone is known.
@@ -307,10 +325,26 @@ mod tests {
     }
 
     #[test]
+    fn a_stray_comma_does_not_stop_a_stored_schedule() {
+        let schedule = Schedule {
+            cron: "45 ,8,,12, * * 1-5,".into(),
+            ..weekdays()
+        };
+        assert!(schedule.is_active(at("2026-07-03T10:50:00Z"), 0));
+        assert!(!schedule.is_active(at("2026-07-03T09:50:00Z"), 0));
+        check(&[schedule]).expect("it can be applied again");
+    }
+
+    #[test]
     fn a_wrong_cron_expression_says_which_part_is_wrong() {
         for (cron, why) in [
             ("0 25 * * *", "the hour is \"25\", but must be within 0 to 23"),
             ("0 8 * 13 1-5", "the month is \"13\", but must be within 1 to 12"),
+            (
+                "0 8 * * jan",
+                "the day of week is \"jan\", but must be within 0 to 7",
+            ),
+            ("0 , * * *", "the hour is \",\", but must be within 0 to 23"),
             ("0 8 * *", "it has 4 parts"),
             ("", "it has 0 parts"),
         ] {

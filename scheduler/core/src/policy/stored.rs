@@ -167,14 +167,14 @@ mod tests {
             }],
             ..BuyingPolicy::default()
         };
-        let bytes = postcard::to_allocvec(&own).unwrap();
+        let bytes = postcard::to_vec(&own).unwrap();
         // The encoding begins with mode 2, template 1, and the flags `spot` and `on_demand`, in the order that older
         // builds expect.
         assert_eq!(bytes[..4], [2, 1, 1, 1]);
         assert_eq!(postcard::from_bytes::<BuyingPolicy>(&bytes).unwrap(), own);
         let mut valued = own.clone();
         valued.environments[0].minute = Some(MicroUsd(7));
-        let more = postcard::to_allocvec(&valued).unwrap();
+        let more = postcard::to_vec(&valued).unwrap();
         assert_eq!(more[0], 3);
         assert!(more.ends_with(&bytes[1..]), "the rules follow unchanged");
         assert_eq!(postcard::from_bytes::<BuyingPolicy>(&more).unwrap(), valued);

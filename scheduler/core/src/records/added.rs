@@ -52,7 +52,7 @@ impl<const VERSION: u16, const TAG: u16> Added<VERSION, TAG> {
         if *value != T::default() {
             let key =
                 key.ok_or_else(|| S::Error::custom("only `records::table::encode` writes added fields"))?;
-            let bytes = postcard::to_allocvec(value).map_err(S::Error::custom)?;
+            let bytes = postcard::to_vec(value).map_err(S::Error::custom)?;
             CURRENT.with_borrow_mut(|current| current.list.insert(key, bytes));
         }
         serializer.serialize_unit()
@@ -166,9 +166,9 @@ fn newest_version(list: &List) -> u16 {
 
 /// Appends `value` to `out`: its fields by position, then the list of its added fields unless that is empty. Also
 /// returns the oldest cluster version that can read the list.
-pub(crate) fn write<V: Serialize>(value: &V, out: Vec<u8>) -> (Vec<u8>, u16) {
-    let (out, list) = with_list(List::new(), || postcard::to_extend(value, out));
-    let out = out.expect("a vector takes any record");
+pub(crate) fn write<V: Serialize>(value: &V, mut out: Vec<u8>) -> (Vec<u8>, u16) {
+    let (written, list) = with_list(List::new(), || postcard::to_extend(value, &mut out));
+    written.expect("a vector takes any record");
     (append(&list, out), newest_version(&list))
 }
 
@@ -201,14 +201,14 @@ pub(crate) fn trailer<V: Serialize>(value: &V) -> Vec<u8> {
 
 fn list_of<V: Serialize>(value: &V) -> List {
     // Counting the bytes visits every field and copies nothing.
-    with_list(List::new(), || postcard::experimental::serialized_size(value)).1
+    with_list(List::new(), || postcard::serialized_size(value)).1
 }
 
-fn append(list: &List, out: Vec<u8>) -> Vec<u8> {
-    if list.is_empty() {
-        return out;
+fn append(list: &List, mut out: Vec<u8>) -> Vec<u8> {
+    if !list.is_empty() {
+        postcard::to_extend(list, &mut out).expect("a vector takes any list");
     }
-    postcard::to_extend(list, out).expect("a vector takes any list")
+    out
 }
 
 #[cfg(test)]
@@ -338,10 +338,10 @@ mod tests {
 
     #[test]
     fn plain_postcard_refuses_to_drop_a_value() {
-        assert!(postcard::to_allocvec(&put_v8([Some("x"), None])).is_err());
+        assert!(postcard::to_vec(&put_v8([Some("x"), None])).is_err());
         assert_eq!(
-            postcard::to_allocvec(&put_v8([None, None])),
-            postcard::to_allocvec(&put_v7())
+            postcard::to_vec(&put_v8([None, None])),
+            postcard::to_vec(&put_v7())
         );
     }
 

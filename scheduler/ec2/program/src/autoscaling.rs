@@ -69,8 +69,7 @@ async fn post(config: &SdkConfig, form: String) -> Result<(), String> {
 }
 
 fn client() -> reqwest::Result<Client> {
-    // Ignore the error: it means that a TLS provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    rebound_tls::install_crypto_provider();
     let mut builder = Client::builder().no_proxy().timeout(REQUEST_TIMEOUT);
     if let Some(proxy) = Proxy::from_env() {
         builder =

@@ -1,5 +1,6 @@
 //! Calls to EC2 over HTTP, with answers in the format that Amazon documents.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use rebound_aws::Access;
@@ -206,20 +207,14 @@ async fn what_is_not_in_the_table_is_never_asked_for() {
     // with another configuration may already have made the launch.
     for (call, lack) in [(launch(&["euw1-az3"]), "no subnet"), (arm, "no image")] {
         let outcome = ec2.call(&call).await;
-        assert!(
-            matches!(&outcome, CloudOutcome::Failed { why } if why.contains(lack)),
-            "{outcome:?}"
-        );
+        assert_matches!(&outcome, CloudOutcome::Failed { why } if why.contains(lack));
     }
     let elsewhere = CloudCall::List {
         region: "us-east-1".to_owned(),
         known: BTreeMap::new(),
     };
     let outcome = ec2.call(&elsewhere).await;
-    assert!(
-        matches!(&outcome, CloudOutcome::Refused { why } if why.contains("[[cloud.region]]")),
-        "{outcome:?}"
-    );
+    assert_matches!(&outcome, CloudOutcome::Refused { why } if why.contains("[[cloud.region]]"));
     assert_eq!(wire.asked().len(), 0);
 }
 
@@ -315,7 +310,7 @@ async fn what_is_refused_of_all_machines_is_not_asked_of_each() {
         machines: (0..100).map(|at| InstanceId(format!("i-{at}"))).collect(),
     };
     let outcome = ec2(&wire).await.call(&end).await;
-    assert!(matches!(outcome, CloudOutcome::Refused { .. }), "{outcome:?}");
+    assert_matches!(outcome, CloudOutcome::Refused { .. });
     assert!(wire.asked().len() < 20, "{}", wire.asked().len());
 }
 
@@ -337,7 +332,7 @@ async fn one_machine_that_may_not_be_ended_keeps_no_others_running() {
         machines: (100..200).map(|at| InstanceId(format!("i-{at}"))).collect(),
     };
     let outcome = ec2(&wire).await.call(&end).await;
-    assert!(matches!(outcome, CloudOutcome::Refused { .. }), "{outcome:?}");
+    assert_matches!(outcome, CloudOutcome::Refused { .. });
     let ended = wire.asked().split_off(asked + 1);
     let machines = ended
         .iter()

@@ -1,6 +1,5 @@
 //! Passes each gRPC call on to the service's call of the same name. The messages stay encoded here.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -30,10 +29,10 @@ pub(super) struct CallService {
 
 impl Service<http::Request<Body>> for CallService {
     type Response = http::Response<Body>;
-    type Error = Infallible;
+    type Error = !;
     type Future = Answer;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

@@ -194,7 +194,7 @@ mod tests {
 
     fn claims_of(key: &'static str, value: &str) -> Claims {
         let mut headers = HeaderMap::new();
-        headers.insert(key, value.parse().unwrap());
+        headers.insert(key, value.as_bytes().try_into().unwrap());
         claims(&headers)
     }
 

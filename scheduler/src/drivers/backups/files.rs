@@ -194,7 +194,7 @@ pub(super) async fn fetch(
             (name, why)
         };
         fetched.bad.extend(names.into_iter().map(lacks));
-        names = there.into_iter().choose_multiple(&mut rand::rng(), count);
+        names = there.into_iter().sample(&mut rand::rng(), count);
     }
     let purpose = &purpose;
     let one = |name: Name| async move {

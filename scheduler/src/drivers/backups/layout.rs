@@ -192,7 +192,7 @@ impl Segment {
             (span.first, span.last) = (span.first.min(index), index);
             span.at = entry.map_or(span.at, |entry| entry.at.max(span.at));
         }
-        let content = postcard::to_allocvec(self).map_err(|error| error.to_string())?;
+        let content = postcard::to_vec(self).map_err(|error| error.to_string())?;
         Ok((span.path(), content))
     }
 }

@@ -1,5 +1,7 @@
 //! Damages synced and unsynced writes, and checks whether the server starts.
 
+use std::assert_matches;
+
 use super::tests::{config, identity, open, raft_entry};
 use super::*;
 
@@ -98,7 +100,7 @@ fn a_type_that_rocksdb_never_gets_over_is_told_by_its_checksum() {
 fn a_log_that_is_cut_short_is_no_better() {
     let (_dir, path) = written();
     change(&wal(&path), |bytes| bytes.truncate(bytes.len() / 2));
-    assert!(matches!(entries(&path), Err(StoreError::Forgot { .. })));
+    assert_matches!(entries(&path), Err(StoreError::Forgot { .. }));
 }
 
 #[test]

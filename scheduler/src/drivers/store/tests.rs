@@ -1,5 +1,6 @@
 //! Writes the same orders of a replica to RocksDB and to a model, with restarts in between, and compares the two.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -309,12 +310,12 @@ fn a_directory_is_one_servers_of_one_cluster() {
             .err()
             .unwrap()
     };
-    assert!(matches!(fault(NAME, 1), StoreError::Empty(_)));
+    assert_matches!(fault(NAME, 1), StoreError::Empty(_));
     Store::init(&path, &identity(), &config()).unwrap();
-    assert!(matches!(
+    assert_matches!(
         Store::init(&path, &identity(), &config()),
         Err(StoreError::NotEmpty(_))
-    ));
+    );
     let other = fault("other", 1).to_string();
     assert!(
         other.contains("belongs to cluster test-00000000, not to one named other"),
@@ -338,10 +339,10 @@ fn what_is_no_data_directory_is_said_to_be_none() {
     std::fs::write(dir.path().join("notes.txt"), "not ours").unwrap();
     let error = Store::open(dir.path(), NAME, 1, &config(), false).err().unwrap();
     assert!(matches!(error, StoreError::Failed { .. }), "{error}");
-    assert!(matches!(
+    assert_matches!(
         Store::init(dir.path(), &identity(), &config()),
         Err(StoreError::NotEmpty(_))
-    ));
+    );
     assert!(matches!(
         OfflineStore::open(dir.path()),
         Err(StoreError::Empty(_))

@@ -1,5 +1,6 @@
 //! The rules of a boot. `tests/aws/test_boot.py` follows them with real servers.
 
+use std::assert_matches;
 use std::path::Path;
 
 use rebound_proto::v1;
@@ -50,7 +51,7 @@ fn config(place: u64, data_dir: &Path) -> Config {
 fn only_the_first_place_founds_and_only_if_nothing_says_that_there_is_a_cluster() {
     let (own, cluster) = (disk("c-1", &[]), record("c-1", &[]));
     assert_eq!(decide(None, None, None, true), Step::Found(None));
-    assert!(matches!(decide(None, None, None, false), Step::Wait(_)));
+    assert_matches!(decide(None, None, None, false), Step::Wait(_));
     for is_first in [true, false] {
         assert_eq!(decide(None, Some(&cluster), None, is_first), Step::Join(&cluster));
         assert_eq!(
@@ -72,10 +73,7 @@ fn each_name_restores_once_and_outdates_the_other_disks() {
             decide(own, Some(&before), Some(&may), true),
             Step::Found(Some(&may))
         );
-        assert!(matches!(
-            decide(own, Some(&before), Some(&may), false),
-            Step::Wait(_)
-        ));
+        assert_matches!(decide(own, Some(&before), Some(&may), false), Step::Wait(_));
         for wanted in [None, Some(&may)] {
             assert_eq!(decide(own, Some(&after), wanted, true), Step::Join(&after));
         }

@@ -191,7 +191,7 @@ fn a_file_from_before_scenes_and_bounds_still_counts() {
     }
     let days = [(
         MONDAY,
-        vec![postcard::to_extend(&blocks, whole[..8].to_vec()).unwrap()],
+        vec![[&whole[..8], &postcard::to_vec(&blocks).unwrap()].concat()],
     )];
     assert_eq!(
         counts(

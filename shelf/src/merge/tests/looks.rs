@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
 
 use super::super::{fixtures, merge};
 use super::store::{Photo, Stance, Store, VIEW};

@@ -2,7 +2,7 @@
 //! [`Store::new`].
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
 
 use crate::geometry::Area;
 use crate::price::Price;

@@ -2,7 +2,7 @@
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
 
 use super::store::{Visited, catalogue};
 use crate::catalogue::{Catalogue, DisplayRule, Period, Scope, Target};

@@ -243,7 +243,7 @@ fn size_ratio(reserved: &Size, own: &Size) -> Option<f64> {
     let (family, size) = reserved.instance_type.split_once('.')?;
     let (own_family, own_size) = own.instance_type.split_once('.')?;
     let is_kin = reserved.region == own.region && family == own_family;
-    Some(units(size)? / units(own_size)?).filter(|_| is_kin)
+    is_kin.then_some(units(size)? / units(own_size)?)
 }
 
 fn nothing_bought(why: &str) -> Failure {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rebound_core::command::*;
 use rebound_core::limits::{ANSWERS_LAST, BUNDLING, REPORT_LASTS, RETENTION, RETIRE_AFTER, VISIT_IDLE};
 use rebound_core::records::{Row, Rows};

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rebound_proto::compression::compress;
 
 /// Length of the text, in bytes. It is long enough that results which are stored together hardly ever overlap.

@@ -7,7 +7,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt as _;
 use rebound_proto::v1;
 use rebound_proto::v1::agent_message::Body as ToServer;
 use rebound_proto::v1::agents_client::AgentsClient;

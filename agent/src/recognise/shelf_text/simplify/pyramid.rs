@@ -164,7 +164,7 @@ impl GraphRewriter {
         let mut pixels = Vec::new();
         for (row, column) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
             let mut sums = vec![0.0; values.len() / 9 * 4];
-            for (values, sums) in values.chunks_exact(9).zip(sums.chunks_exact_mut(4)) {
+            for (values, sums) in values.as_chunks::<9>().0.iter().zip(sums.as_chunks_mut::<4>().0) {
                 for (place, value) in values.iter().enumerate() {
                     // Map this position in the 3 × 3 window of the enlarged picture to its source pixel in the 2 × 2
                     // window of the small picture.

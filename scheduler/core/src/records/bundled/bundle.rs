@@ -121,7 +121,7 @@ pub struct Notes(Vec<u8>);
 impl Notes {
     /// Adds a note.
     pub fn push(&mut self, note: &impl Serialize) {
-        self.0 = postcard::to_extend(note, std::mem::take(&mut self.0)).expect("a vector takes any note");
+        postcard::to_extend(note, &mut self.0).expect("a vector takes any note");
     }
 
     pub(super) fn append(&mut self, encoded: &[u8]) {

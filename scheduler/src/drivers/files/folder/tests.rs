@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::drivers::files::Verified;
 
@@ -43,10 +45,7 @@ async fn the_last_tenth_of_a_quota_is_kept_for_galleries() {
     let name = put(&folder, "north", 1).await.unwrap();
     folder.has_room_for_clients(&name).unwrap();
     folder.reserve(&name, 250 * 1024).unwrap();
-    assert!(matches!(
-        folder.has_room_for_clients(&name),
-        Err(FileError::Full(_))
-    ));
+    assert_matches!(folder.has_room_for_clients(&name), Err(FileError::Full(_)));
     folder.reserve(&name, 50 * 1024).unwrap();
 }
 
@@ -80,7 +79,7 @@ async fn an_upload_that_finds_no_room_leaves_nothing_and_pictures_still_fit() {
     let (before, part) = (folder.used().clone(), Bytes::from(vec![0; 150 * 1024]));
     let mut spool = folder.spool(&name).unwrap();
     spool.write(part.clone()).await.unwrap();
-    assert!(matches!(spool.write(part).await, Err(FileError::Full(_))));
+    assert_matches!(spool.write(part).await, Err(FileError::Full(_)));
     folder.has_room_for_clients(&name).unwrap();
     drop(spool);
     assert_eq!(*folder.used(), before);
@@ -99,7 +98,7 @@ async fn content_with_another_digest_leaves_nothing() {
     let put = folder
         .put(&name, Box::pin(futures_util::stream::iter(many)))
         .await;
-    assert!(matches!(put, Err(FileError::Damaged(_))), "{put:?}");
+    assert_matches!(put, Err(FileError::Damaged(_)));
     assert!(folder.list(None).await.unwrap().is_empty() && folder.used().is_empty());
     assert_eq!(std::fs::read_dir(folder.root.join(INCOMING)).unwrap().count(), 0);
 }

@@ -1,5 +1,7 @@
 //! Spare machines for bursts, replacements for expensive machines, and capacity reservations.
 
+use std::assert_matches;
+
 use super::*;
 use crate::plan::fleet::{Forecast, StoppedSpare};
 use crate::policy::{Commitment, Foresight, Spares};
@@ -349,9 +351,7 @@ fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
     let scale = plan(&dear_one(130 * SECOND, 300));
     assert_eq!(bought(&scale), [(1, Market::Spot, vec!["a"])]);
     assert!(scale.release.is_empty(), "replacement first");
-    assert!(
-        matches!(&scale.buy[0].reason.ahead, Some(AheadReason::Cheaper { machine, .. }) if machine.0 == "i-1")
-    );
+    assert_matches!(&scale.buy[0].reason.ahead, Some(AheadReason::Cheaper { machine, .. }) if machine.0 == "i-1");
     // While the replacement is on its way nothing more is bought.
     let mut coming = dear_one(HOUR, 300);
     coming.units.push(unit(spot("a"), later(30)));

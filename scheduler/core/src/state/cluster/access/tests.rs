@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::command::{Command, Entry};
 use crate::event::Fact;
@@ -436,10 +438,7 @@ fn there_is_a_most_of_users_workers_and_secrets() {
         log.apply_only(enrol(n)).unwrap();
     }
     let full = log.apply_only(enrol(HOLDERS_MAX));
-    assert!(
-        matches!(full, Err(CommandError::TooMany { limit: 100_000, .. })),
-        "{full:?}"
-    );
+    assert_matches!(full, Err(CommandError::TooMany { limit: 100_000, .. }));
     log.apply_only(enrol(0)).expect("known workers still renew");
 
     let add = |n: usize| {
@@ -457,10 +456,7 @@ fn there_is_a_most_of_users_workers_and_secrets() {
         log.apply_only(add(n)).unwrap();
     }
     let full = log.apply_only(add(SECRETS_MAX));
-    assert!(
-        matches!(full, Err(CommandError::TooMany { limit: 10_000, .. })),
-        "{full:?}"
-    );
+    assert_matches!(full, Err(CommandError::TooMany { limit: 10_000, .. }));
     log.apply(add(0)).expect("a known one is renewed");
 }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use super::*;
@@ -121,7 +122,7 @@ fn a_document_appears_with_its_last_part() {
     };
     assert_eq!(log.newest("a"), Some((1, "old".into())));
     let misfit = log.part(part("a", 1, (upload, 2), "?", Some(Finish::default())));
-    assert!(matches!(misfit, Err(CommandError::Invalid { field: "part", .. })));
+    assert_matches!(misfit, Err(CommandError::Invalid { field: "part", .. }));
     let last = part("a", 1, (upload, 1), "content", Some(Finish::default()));
     let written = Ok(Reply::Written { upload, revision: 2 });
     assert_eq!(log.part(last.clone()), written);

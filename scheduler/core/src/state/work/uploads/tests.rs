@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::command::{Command, Entry};
 use crate::limits::UPLOAD_ADD_WITHIN;
@@ -165,12 +167,12 @@ fn a_full_quota_refuses_new_photos_until_one_is_deleted() {
     log.configure(Some(150), None).unwrap();
     let file = log.store();
     let (job, _) = log.add("a", 1, file).unwrap();
-    assert!(matches!(
+    assert_matches!(
         log.add("b", 2, log.store()),
         Err(CommandError::Quota { have: 100, .. })
-    ));
+    );
     assert_eq!(log.add("a", 1, log.store()), Ok((job, true)));
-    assert!(matches!(log.delete(Some("b")), Err(CommandError::Missing { .. })));
+    assert_matches!(log.delete(Some("b")), Err(CommandError::Missing { .. }));
     for _ in 0..2 {
         log.delete(Some("a")).unwrap();
     }

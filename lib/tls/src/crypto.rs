@@ -1,0 +1,20 @@
+//! The one library of ciphers that all TLS in a process uses.
+
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+
+/// The ciphers for a configuration of rustls.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange; deny.toml says why we keep it"
+)]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Makes these ciphers the default of this process. Call it before you build a client of reqwest, also for plain HTTP.
+pub fn install_crypto_provider() {
+    // Ignore the error: it means that they are the default already.
+    let _ = Arc::unwrap_or_clone(crypto_provider()).install_default();
+}
