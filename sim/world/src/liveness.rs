@@ -176,6 +176,14 @@ mod tests {
         assert_eq!(outcome.violations, [""; 0]);
     }
 
+    /// Three more machines of the family join after the first has crawled. Their times must not make the photos look slow.
+    #[test]
+    fn a_family_that_crawls_does_not_buy_a_fleet_for_slow_photos() {
+        let outcome = super::run(12_831_473, |world| world);
+        assert!(outcome.faults.contains("Family Crawls"), "{}", outcome.faults);
+        assert_eq!(outcome.violations, [""; 0]);
+    }
+
     /// The cluster has two regions, and one machine is enough for the visit.
     #[test]
     fn spot_that_never_lasts_holds_a_visit_up_for_three_boots_at_most() {

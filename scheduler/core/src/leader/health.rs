@@ -391,13 +391,21 @@ impl Health {
     }
 
     /// False if the worker's times with a spec may say more about its machine than about the photos.
-    pub fn trusts(&self, worker: WorkerId, spec: SpecId) -> bool {
+    pub fn trusts(&self, state: &State, worker: WorkerId, spec: SpecId) -> bool {
         // A worker may begin to drain before a round has judged its failures.
         let fails = self
             .workers
             .of(worker)
             .is_some_and(|failures| failures.fails(spec));
-        !fails && self.readers.counts_on(worker, spec) && !self.readers.condemned.contains(&worker)
+        // A worker is judged only after some photos. One that was bought before another crawled may share its fault.
+        let may_crawl = state.machines.of_worker(worker).is_some_and(|(_, machine)| {
+            let mut doubts = self.doubts.of(&machine.pool);
+            doubts.any(|(_, doubt)| doubt.fault == Fault::Slow && machine.asked() < doubt.at)
+        });
+        !fails
+            && !may_crawl
+            && self.readers.counts_on(worker, spec)
+            && !self.readers.condemned.contains(&worker)
     }
 
     /// Notes the probes of a plan. In an older cluster, also replaces the reasons that older builds cannot read.

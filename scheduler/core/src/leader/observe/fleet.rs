@@ -58,7 +58,7 @@ pub(crate) fn with_health<'a>(
     expected.extend(state.wants_canary().then(Expected::canary));
     for need in &mut needs {
         let spec = need.spec;
-        let pace = |worker| pace(worker).filter(|_| health.trusts(worker, spec));
+        let pace = |worker| pace(worker).filter(|_| health.trusts(state, worker, spec));
         need.slower = super::running::slower(state, market, need, control.policy.ready, clock_rate, &pace);
     }
     let mut units = workers(state, now, market, &needs, &pools, clock_rate, pace);
