@@ -5,6 +5,7 @@ use rebound_core::leader::sleep::change;
 use rebound_core::limits::{CLOSE_AHEAD, DRAIN_AHEAD, END_AHEAD, WAKE_AHEAD, WAKE_WITHIN};
 use rebound_core::policy::{EnvRule, HOUR, Hours, Mode, Schedule};
 use rebound_core::query::Overview;
+use rebound_core::replica::Request;
 use rebound_core::types::*;
 use rebound_core::version::{SLEEP, WEB};
 
@@ -292,4 +293,26 @@ fn totals_count_photos_rebounds_and_what_spot_saved_from_their_version_on() {
         assert_eq!((totals.rebounds, totals.reclaimed), (counts, counts));
         assert!(totals.spot_saved.abs_diff(PRICE * counts) <= 1, "{totals:?}");
     }
+}
+
+/// Older builds took `jan` for Monday, and stored such hours.
+#[test]
+fn monitoring_names_stored_hours_that_this_build_cannot_read() {
+    let mut stage = Stage::founded(3, |config| config.build.versions.newest = SLEEP);
+    let mut troubles = |wake: &str| {
+        let mut policy = with_hours(false).state.control.get().policy;
+        policy.schedules.clear();
+        policy.environments[0].hours.as_mut().unwrap().wake = wake.into();
+        let (policy, check) = (Box::new(policy), None);
+        let request = Request::command(Command::SetPolicy { policy, check }).unwrap();
+        ask(&mut stage, request).unwrap();
+        stage.replica(stage.leader().unwrap()).unwrap().vitals().troubles
+    };
+    let [trouble] = &troubles("0 7 * * jan")[..] else {
+        panic!("one trouble is expected");
+    };
+    assert_eq!(trouble.name, "a time in the policy cannot be read");
+    let cause = r#"environment.wake: of "shops" is "0 7 * * jan": the day of week is "jan""#;
+    assert!(trouble.detail.contains(cause), "{trouble:?}");
+    assert_eq!(troubles("0 7 * * mon"), []);
 }

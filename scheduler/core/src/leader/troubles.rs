@@ -1,5 +1,5 @@
-//! What the leader tells monitoring beside its figures: photos that fail or stand still, whatever the cause, and calls
-//! to the cloud that only a person can mend. Start with [`Leader::troubles`].
+//! What the leader tells monitoring beside its figures: photos that fail or stand still, whatever the cause, and what
+//! only a person can mend in the policy or the cloud. Start with [`Leader::troubles`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -185,6 +185,10 @@ impl Leader {
                     spec.recogniser
                 ),
             );
+        }
+        if let Err(error) = policy.check_calendar() {
+            let detail = format!("it is not followed until `rebound policy apply` corrects it; {error}");
+            add(false, "a time in the policy cannot be read", detail);
         }
         let mut stuck = BTreeSet::new();
         for (_, machine) in state.machines.live().filter(|_| policy.mode != Mode::Observe) {

@@ -1,6 +1,6 @@
 //! Refuses buying policies that contradict themselves or make no sense. Start with [`BuyingPolicy::check`].
 
-use super::schedule::{is_type, zone_is_known};
+use super::schedule::{check_zone, is_type};
 use super::*;
 use crate::limits::{ALLOW_TYPES_MAX, COMMITMENTS_MAX, PHOTO_KB_MAX, SCHEDULE_TEXT_MAX};
 use crate::reply::CommandError;
@@ -14,13 +14,14 @@ impl BuyingPolicy {
     /// cron rules, and all replicas must agree.
     pub fn check(&self) -> Result<(), CommandError> {
         self.check_numbers()?;
-        if !zone_is_known(&self.week_zone) {
-            let why = format!("is {:?}: write one such as Europe/Berlin or UTC", self.week_zone);
-            return Err(CommandError::Invalid {
-                field: "week_zone",
-                why,
-            });
-        }
+        self.check_calendar()
+    }
+
+    /// The part of [`check`](Self::check) about time zones and cron expressions. A policy that another build has stored
+    /// may fail it.
+    pub fn check_calendar(&self) -> Result<(), CommandError> {
+        let field = "week_zone";
+        check_zone(&self.week_zone).map_err(|why| CommandError::Invalid { field, why })?;
         environment::check_hours(&self.environments)?;
         schedule::check(&self.schedules)
     }

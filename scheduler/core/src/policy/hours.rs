@@ -39,9 +39,9 @@ impl Hours {
     ///
     /// The wrong field's name, and what is wrong.
     pub fn check(&self) -> Result<(), (&'static str, String)> {
-        let zone = check_zone(&self.time_zone).map_err(|why| ("time_zone", why))?;
-        check_cron(&self.wake, zone.clone()).map_err(|why| ("wake", why))?;
-        check_cron(&self.sleep, zone).map_err(|why| ("sleep", why))?;
+        check_zone(&self.time_zone).map_err(|why| ("time_zone", why))?;
+        check_cron(&self.wake, &self.time_zone).map_err(|why| ("wake", why))?;
+        check_cron(&self.sleep, &self.time_zone).map_err(|why| ("sleep", why))?;
         if self.wake.split_whitespace().eq(self.sleep.split_whitespace()) {
             return Err(("sleep", "is the same as wake, so there is no sleep".to_owned()));
         }

@@ -24,9 +24,8 @@ const CRON_PARTS: [(&str, &str); 5] = [
     ("month", "1 to 12"),
     ("day of week", "0 to 7"),
 ];
-/// 2020-03-01 in seconds since 1970. A cron expression that does not occur after this time is refused, because it never
-/// fires.
-const SAMPLE: i64 = 1_583_020_800;
+/// 2020-03-01. A cron expression that does not occur from then on is refused, because it never fires.
+const SAMPLE: Time = Time(1_583_020_800 * SECOND);
 
 /// Most cron expressions in the cache: those of all schedules, and two for the hours of each environment and the cluster.
 const READ_MAX: usize = SCHEDULES_MAX + 2 * (ENV_RULES_MAX + 1);
@@ -105,24 +104,24 @@ fn describe_error(cron: &str) -> String {
     }
 }
 
-/// The time zone of this name, or what is wrong with the name.
-pub(super) fn check_zone(name: &str) -> Result<TimeZone, String> {
-    TimeZone::get(name).map_err(|_| format!("is {name:?}: write one such as Europe/Berlin or UTC"))
+/// Says what is wrong with the name of a time zone.
+pub(super) fn check_zone(name: &str) -> Result<(), String> {
+    if zone_is_known(name) {
+        return Ok(());
+    }
+    Err(format!("is {name:?}: write one such as Europe/Berlin or UTC"))
 }
 
-/// Says what is wrong with a cron expression.
-pub(super) fn check_cron(text: &str, zone: TimeZone) -> Result<(), String> {
-    let Some(cron) = parse_cron(text) else {
+/// Says what is wrong with a cron expression. The time zone must be known.
+pub(super) fn check_cron(text: &str, time_zone: &str) -> Result<(), String> {
+    if next(text, time_zone, SAMPLE).is_some() {
+        Ok(())
+    } else if parse_cron(text).is_some() {
+        Err(format!("is {text:?}: it never fires"))
+    } else {
         let why = describe_error(text);
-        return Err(format!("is {text:?}: {why}; write one such as 45 8 * * 1-5"));
-    };
-    let sample = Timestamp::from_second(SAMPLE)
-        .ok()
-        .map(|at| at.to_zoned_datetime(zone));
-    if sample.is_none_or(|at| cron.find_next_occurrence(&at, false).is_err()) {
-        return Err(format!("is {text:?}: it never fires"));
+        Err(format!("is {text:?}: {why}; write one such as 45 8 * * 1-5"))
     }
-    Ok(())
 }
 
 /// The last time at which a cron expression fired, up to and including `until`.
@@ -181,8 +180,8 @@ impl Schedule {
             field,
             why: self.named(why),
         };
-        let zone = check_zone(&self.time_zone).map_err(|why| invalid("schedule.time_zone", why))?;
-        check_cron(&self.cron, zone).map_err(|why| invalid("schedule.cron", why))
+        check_zone(&self.time_zone).map_err(|why| invalid("schedule.time_zone", why))?;
+        check_cron(&self.cron, &self.time_zone).map_err(|why| invalid("schedule.cron", why))
     }
 
     fn check_types(&self) -> Result<(), CommandError> {
