@@ -35,8 +35,8 @@ fn choose(proxy: &str, except: &str, server: &Uri) -> Option<Intercept> {
         server.authority()?.as_str(),
     );
     let is_own = |ip: IpAddr| ip.to_canonical().is_loopback() || ip.is_unspecified();
-    // The matcher knows no ports, and applies `*` only to names.
-    let is_excepted = except.split(',').any(|one| ["*", address].contains(&one.trim()));
+    // The matcher knows no ports.
+    let is_excepted = except.split(',').any(|entry| entry.trim() == address);
     if is_excepted || host.parse().is_ok_and(is_own) {
         return None;
     }

@@ -74,8 +74,8 @@ impl Area {
 /// Planes of red, green and blue, with values from 0 to 255.
 pub fn planes(picture: &RgbImage) -> Vec<f32> {
     let mut planes = Vec::with_capacity(picture.len());
+    let (pixels, _) = picture.as_chunks::<3>();
     for channel in 0..3 {
-        let (pixels, _) = picture.as_chunks::<3>();
         planes.extend(pixels.iter().map(|pixel| f32::from(pixel[channel])));
     }
     planes
