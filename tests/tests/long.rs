@@ -206,13 +206,13 @@ fn a_soak_looks_at_memory_files_disks_and_digests() {
 
 /// It needs processors that nothing else uses: at ten times the speed, each real delay is paid for ten times.
 ///
-/// It plays three hours. A purchase in a wave's last second is twice as large as one just after it, and that alone moves
-/// the cost of a single hour by 4 %.
+/// A purchase in a wave's last second is twice as large as one just after it, and that alone can move the cost of three
+/// hours by 4 %. So it compares the sum of three seeds. Their clusters mostly wait, and run side by side.
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn the_simulator_predicts_what_a_cluster_pays() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let json = |words: &str| -> Value {
+    let json = |words: String| -> Value {
+        let dir = tempfile::tempdir().expect("a folder");
         let mut rebound = command("rebound", dir.path());
         rebound
             .args(words.split(' '))
@@ -221,18 +221,31 @@ fn the_simulator_predicts_what_a_cluster_pays() {
         assert_eq!(done.code, Some(0), "{done:?}");
         serde_json::from_str(&done.stdout).expect("JSON was asked for")
     };
-    let simulated = json("sim compare --seeds 1 --policies default --known-speeds")[0]["policies"][0].take();
-    let real = json("dev --speedup 10");
-    let [paid, predicted] = [&real, &simulated].map(|one| one["cost_usd"].as_f64().expect("dollars"));
-    let figures = format!(
-        "{paid} USD and {} machines; simulated: {predicted} and {}; by the run itself: {}; {}",
-        real["machines"], simulated["machines"], real["simulated_usd"], real["error"]
-    );
-    println!("{figures}");
-    for predicted in [
-        predicted,
-        real["simulated_usd"].as_f64().expect("the run's own simulation"),
-    ] {
-        assert!((paid / predicted - 1.0).abs() <= 0.05, "{predicted}: {figures}");
+    let compared = json("sim compare --seeds 3 --policies default --known-speeds".into());
+    let simulated = compared[0]["runs"].as_array().expect("a run for each seed");
+    let real = std::thread::scope(|scope| {
+        let play = |seed| scope.spawn(move || json(format!("dev --speedup 10 --seed {seed}")));
+        let plays = Vec::from_iter(simulated.iter().map(|run| play(&run["seed"])));
+        Vec::from_iter(plays.into_iter().map(|play| play.join().expect("a whole run")))
+    });
+    for (real, simulated) in real.iter().zip(simulated) {
+        println!(
+            "seed {}: {} USD and {} machines; simulated: {} and {}; by the run itself: {}; {}",
+            real["seed"],
+            real["cost_usd"],
+            real["machines"],
+            simulated["cost_usd"],
+            simulated["outcome"]["machines"],
+            real["simulated_usd"],
+            real["error"]
+        );
+    }
+    let sum = |runs: &[Value], field: &str| runs.iter().map(|run| number(&run[field])).sum::<f64>();
+    let paid = sum(&real, "cost_usd");
+    for predicted in [sum(simulated, "cost_usd"), sum(&real, "simulated_usd")] {
+        assert!(
+            (paid / predicted - 1.0).abs() <= 0.05,
+            "{paid} USD, and not {predicted}"
+        );
     }
 }
