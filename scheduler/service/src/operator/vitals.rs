@@ -40,6 +40,7 @@ fn reply(service: &Service, vitals: &Vitals, silent: &[ReplicaId]) -> v1::Vitals
         .iter()
         .filter_map(|one| rebound_tls::expiry(one))
         .min();
+    let first_expiry = vitals.token_expiry.values().min();
     let backups = host.backups();
     let (damaged, (files, sentences)) = (service.documents.damaged(), service.files.losses(LOSSES_NAMED));
     v1::VitalsReply {
@@ -55,7 +56,7 @@ fn reply(service: &Service, vitals: &Vitals, silent: &[ReplicaId]) -> v1::Vitals
             .filter(|until| *until > 0)
             .map(left),
         authority_left_us: authority.map(|seconds| left(seconds.saturating_mul(SECOND))),
-        token_left_us: vitals.token_expiry.values().min().map(|at| left(at.0)),
+        token_left_us: first_expiry.map(|at| left(service.users.real_time(*at).0)),
         ..reply
     }
 }
