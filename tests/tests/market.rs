@@ -269,7 +269,7 @@ fn a_played_market_that_is_kept_stays_up_until_it_is_interrupted() {
         Deadline::seconds(60),
     );
     assert_eq!(answered.code, Some(0), "{answered:?}");
-    // The market's clock is years behind, but the token that `dev` has made lasts in real time.
+    // The market's clock is years behind, and the token that `dev` has made expires by that clock.
     let mut check = command("rebound", dir.path());
     let checked = run(check.args(["--server", &servers, "check"]), Deadline::seconds(60));
     let is_judged = checked.stdout.contains(" token=");

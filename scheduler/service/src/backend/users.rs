@@ -89,16 +89,19 @@ impl Users {
         self.0.clock.map_or(1, |clock| clock.rate.max(1))
     }
 
-    /// The real time at which the cluster's clock shows `time`.
-    pub(crate) fn real_time(&self, time: Time) -> Time {
-        self.0.clock.map_or(time, |PlayedClock { at, shows, .. }| {
-            Time(at.0 + time.0.saturating_sub(shows.0) / self.clock_rate())
+    /// What the cluster's clock should show now.
+    pub(crate) fn cluster_now(&self) -> Time {
+        let wall = super::wall_us();
+        self.0.clock.map_or(Time(wall), |PlayedClock { at, shows, .. }| {
+            Time(shows.0 + wall.saturating_sub(at.0) * self.clock_rate())
         })
     }
 
     /// A secret of the state, with the real time at which it expires.
     pub(crate) fn in_real_time(&self, mut secret: Secret) -> Secret {
-        secret.expires = self.real_time(secret.expires);
+        if let Some(PlayedClock { at, shows, .. }) = self.0.clock {
+            secret.expires = Time(at.0 + secret.expires.0.saturating_sub(shows.0) / self.clock_rate());
+        }
         secret
     }
 

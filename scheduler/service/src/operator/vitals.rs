@@ -56,7 +56,7 @@ fn reply(service: &Service, vitals: &Vitals, silent: &[ReplicaId]) -> v1::Vitals
             .filter(|until| *until > 0)
             .map(left),
         authority_left_us: authority.map(|seconds| left(seconds.saturating_mul(SECOND))),
-        token_left_us: first_expiry.map(|at| left(service.users.real_time(*at).0)),
+        token_left_us: first_expiry.map(|at| at.0.saturating_sub(service.users.cluster_now().0)),
         ..reply
     }
 }
