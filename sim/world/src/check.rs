@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rebound_core::event::{Cause, Event, Fact};
 use rebound_core::limits::REASSIGNMENTS_MAX;
 use rebound_core::records::table::Digest;
-use rebound_core::replica::{Promise, parse_promise};
+use rebound_core::replica::{Promise, is_append, parse_promise};
 use rebound_core::replica::{RaftRole, Status};
 use rebound_core::state::Settings;
 use rebound_core::state::State;
@@ -25,6 +25,7 @@ use rebound_core::types::*;
 
 use crate::disk::{Disk, Image};
 
+mod appends;
 pub mod fresh;
 pub mod leases;
 pub mod parts;
@@ -37,6 +38,7 @@ pub mod sleep;
 pub mod uploads;
 pub mod versions;
 
+use appends::Appends;
 use fresh::FreshnessCheck;
 use leases::Leases;
 use quorums::Quorums;
@@ -68,6 +70,7 @@ pub struct Checks {
     suspects: BTreeMap<(JobId, u64), Time>,
     /// When workers were silent, to check that only silent workers lose their sessions.
     pub leases: Leases,
+    appends: Appends,
     /// The voting servers after each membership change.
     pub quorums: Quorums,
     /// Data for checking stale reads, which a server answers without asking the others. It holds the servers' answers,
@@ -121,6 +124,7 @@ impl Checks {
             assigned: BTreeMap::new(),
             tested: BTreeMap::new(),
             suspects: BTreeMap::new(),
+            appends: Appends::default(),
             quorums: Quorums::default(),
             fresh: FreshnessCheck::default(),
             ended: BTreeMap::new(),
@@ -316,7 +320,7 @@ impl Checks {
                     "C3: server {from} says that it has entry {index}; its disk has up to {last}"
                 ));
             }
-            Promise::Has { .. } => {}
+            Promise::Has { index, .. } => self.appends.acknowledged(from, index),
             Promise::Vote { term, to } => {
                 let noted = hard.is_some_and(|(at, vote, _)| at > term || at == term && vote == to.0);
                 if !noted {
@@ -331,6 +335,15 @@ impl Checks {
                     ));
                 }
             }
+        }
+    }
+
+    /// J7: a server does not reject appends without end. Call this for each message that it gets from a peer.
+    pub fn received(&mut self, server: ReplicaId, message: &[u8]) {
+        if is_append(message)
+            && let Some(violation) = self.appends.received(server)
+        {
+            self.violated(violation);
         }
     }
 

@@ -138,6 +138,7 @@ impl World {
     pub(super) fn peer(&mut self, from: u64, to: u64, bytes: Bytes) {
         if self.net.open(from, to) && self.accepts_peer(from, to) {
             self.check_heard(from, &bytes);
+            self.checks.received(ReplicaId(to), &bytes);
             self.mix(&[bytes.len() as u64, xxhash_rust::xxh3::xxh3_64(&bytes)]);
             self.inputs(to, vec![Input::Peer(bytes)]);
         }
