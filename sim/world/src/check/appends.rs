@@ -1,14 +1,14 @@
 //! Checks a part of invariant J7: a follower that gets the leader's entries accepts new ones in the end.
 //!
 //! A leader answers each rejection with a new append at once. If the logs never match, that goes on as fast as the
-//! network allows, and the run would take hours to reach its time limit.
+//! network allows, and the run is very slow to reach its time limit.
 
 use std::collections::BTreeMap;
 
 use rebound_core::types::{Index, ReplicaId};
 
-/// A server may get so many appends in a row without acknowledging another entry. A leader's window and its search for
-/// the first common entry take far fewer.
+/// The check fails if a server receives more than 20 000 appends and acknowledges no new entry. A healthy follower needs
+/// far fewer appends to catch up.
 const IN_VAIN_MAX: u32 = 20_000;
 
 /// For each server: the entry that it last acknowledged, and how many appends it has received since it first did.
