@@ -95,6 +95,17 @@ def toml(value: object) -> str:
     return json.dumps(value)
 
 
+def reserve_port() -> socket.socket:
+    """Keeps a port on loopback for a program, also while that is down. Close the socket after the program has ended.
+
+    The socket never listens, so the program can bind the port by its number. Linux gives it to no other test.
+    """
+    port = socket.socket()
+    port.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    port.bind(("127.0.0.1", 0))
+    return port
+
+
 class Process:
     """A program that logs into a file, and that can be killed and started again."""
 
@@ -134,11 +145,7 @@ class Server(Process):
         self.id, self.data = number, folder / f"server-{number}"
         self.config = self.data.with_suffix(".toml")
         super().__init__([PROGRAMS / "rebound", "server", "--config", self.config], self.data.with_suffix(".log"))
-        # Sockets that are bound but do not listen keep the ports ours, also while the server is down.
-        self.ports = [socket.socket() for _ in range(4)]
-        for port in self.ports:
-            port.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            port.bind(("127.0.0.1", 0))
+        self.ports = [reserve_port() for _ in range(4)]
         self.address, self.peer, self.http, self.web = (f"127.0.0.1:{port.getsockname()[1]}" for port in self.ports)
         self.url = f"http://{self.web}"
 

@@ -4,13 +4,12 @@ import contextlib
 import json
 import os
 import shutil
-import socket
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
 import httpx
-from harness import CACHE, Process, need, until
+from harness import CACHE, Process, need, reserve_port, until
 
 # The id and the secret of its only access key.
 KEY = "local"
@@ -24,9 +23,8 @@ class SeaweedFS(Process):
         need("seaweedfs", program, "run `deploy/setup.sh s3`")
         folder.mkdir(exist_ok=True)
         names = [f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")]
-        with contextlib.ExitStack() as stack:
-            free = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in names]
-        self.ports = dict(zip(names, free, strict=True))
+        self.reserved = {name: reserve_port() for name in names}
+        self.ports = {name: port.getsockname()[1] for name, port in self.reserved.items()}
         self.endpoint = f"http://127.0.0.1:{self.ports['s3.port']}"
         flags = ["-s3", "-ip=127.0.0.1", f"-dir={folder}", "-master.telemetry=false", "-master.volumeSizeLimitMB=16"]
         flags += ["-s3.port.iceberg=0", "-volume.max=64", *(f"-{name}={port}" for name, port in self.ports.items())]
@@ -64,3 +62,5 @@ class SeaweedFS(Process):
         for port in self.ports.values():
             for left in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
                 left.unlink()
+        for reserved in self.reserved.values():
+            reserved.close()

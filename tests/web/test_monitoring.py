@@ -9,7 +9,6 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import time
 import tomllib
@@ -21,7 +20,7 @@ from typing import Any, TypeVar
 
 import httpx
 import pytest
-from harness import CACHE, PROGRAMS, ROOT, need, until
+from harness import CACHE, PROGRAMS, ROOT, need, reserve_port, until
 
 FILES = ROOT / "deploy/monitoring"
 REBOUND = str(PROGRAMS / "rebound")
@@ -174,8 +173,8 @@ def test_prometheus_answers_each_query_of_the_dashboard(market: Market) -> None:
     config.write_text(re.sub(r"targets: .*", f"targets: {targets}", shipped).replace("15s", "1s"))
     shutil.copy(FILES / "alerts.yml", market.folder)
     output(run(tool("promtool"), "check", "config", config))
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
+    port = reserve_port()
+    address = f"127.0.0.1:{port.getsockname()[1]}"
 
     def query(text: str) -> list[float]:
         for name, value in {"$cluster": "shelves", "$environment": ".*", "$__rate_interval": "5m"}.items():
@@ -188,7 +187,7 @@ def test_prometheus_answers_each_query_of_the_dashboard(market: Market) -> None:
 
     options = [f"--config.file={config}", f"--web.listen-address={address}"]
     storage = f"--storage.tsdb.path={market.folder / 'tsdb'}"
-    with running(market.folder / "prometheus.log", tool("prometheus"), *options, storage):
+    with port, running(market.folder / "prometheus.log", tool("prometheus"), *options, storage):
         eventually("two scrapes of each server", lambda: query("count(count_over_time(rebound_leader[1m]) > 1)") == [3])
         market.visit("monday")
         market.rebound("operator", "snapshot", "save", market.folder / "backup")
