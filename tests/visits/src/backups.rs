@@ -10,7 +10,7 @@ use rebound_core::types::{Index, SECOND};
 use rebound_scheduler::Config;
 use rebound_scheduler::config::PlaceConfig;
 use rebound_scheduler::drivers::backups::{
-    self, Authority, Cipher, Place, PlaceError, Recovery, Source, Storage, Until,
+    self, Authority, Cipher, HEAD, Head, Place, PlaceError, Recovery, Source, Storage, Until,
 };
 use rebound_scheduler::drivers::files::OfflineFiles;
 use rebound_scheduler::tasks::backups::{Findings, Places};
@@ -19,6 +19,12 @@ use rebound_service::backend::{Digest, Name, SHARDS};
 use crate::device::{Device, Objects, keys};
 use crate::process::Process;
 use crate::world::{new_folder, note};
+
+/// The head of the backups in a place, unless it is lost or damaged.
+pub fn head(place: &Objects) -> Option<Head> {
+    let (_, json) = place.iter().find(|(path, _)| path.ends_with(HEAD))?;
+    Head::parse(json).ok()
+}
 
 #[derive(Clone)]
 pub struct Vault {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_insight::{Builder, Day, Table, export};
 use rebound_proto::v1;
-use rebound_scheduler::drivers::backups::{HEAD, Head};
 use rebound_service::backend::{Digest, Name};
 use rebound_shelf::codec::decode;
 use rebound_shelf::report::Report;
@@ -12,6 +11,7 @@ use rebound_shelf_service::insight::Insight;
 use rebound_shelf_service::shelf::Shelf;
 
 use crate::app::{App, call, found, until};
+use crate::backups;
 use crate::cluster::Cluster;
 use crate::faults::{Disaster, Storm};
 use crate::receivers::path;
@@ -243,8 +243,7 @@ pub async fn restore(disaster: Disaster, storm: &Storm, reports: &Reports) -> Op
         stored,
         delivered,
     } = disaster;
-    let head = place.iter().find(|(path, _)| path.ends_with(HEAD));
-    let head = head.map(|(_, json)| Head::parse(json));
+    let head = backups::head(&place);
     let (cluster, recovery) = match Cluster::restore(place).await {
         Ok(restored) => restored,
         Err(why) => {
@@ -255,7 +254,7 @@ pub async fn restore(disaster: Disaster, storm: &Storm, reports: &Reports) -> Op
             return None;
         }
     };
-    let head = head.unwrap().unwrap();
+    let head = head.unwrap();
     note("a cluster is restored", recovery.index);
     tracing::info!(?head, ?recovery.problems);
     let deleted = BTreeSet::from_iter(
@@ -264,7 +263,9 @@ pub async fn restore(disaster: Disaster, storm: &Storm, reports: &Reports) -> Op
             .filter(|one| one.is_deleted)
             .map(|one| Digest::of(&one.content)),
     );
-    ledger.retain(|_, photo| photo.told.added_at_us <= head.as_of.0);
+    // When all servers restart, the clock goes on from the last entry, which may be older than the claim. So a new
+    // photo can get a time before the claim. Only a later claim covers it.
+    ledger.retain(|_, photo| photo.told.added_at_us <= head.as_of.0 && photo.claimed_us < head.as_of.0);
     let has_warned = !recovery.problems.is_empty();
     let may_be_lost = |digest: &Digest| {
         let is_unsaved = storm.unsaved.contains(digest) && (is_harmed || storm.ruined.contains(digest));

@@ -18,6 +18,7 @@ use rebound_shelf_service::uploads::Uploads;
 use rebound_tls::Role;
 
 use crate::app::{App, call};
+use crate::backups;
 use crate::cluster::Cluster;
 use crate::shop::{self, STORES, TENANTS};
 use crate::world::{note, wait};
@@ -30,6 +31,8 @@ pub struct Photo {
     pub content: Bytes,
     /// What the cluster has answered to its upload.
     pub told: v1::VisitPhoto,
+    /// The time that the backups claimed when the answer came.
+    pub claimed_us: u64,
     /// Its visit has a report, so no worker needs it.
     pub is_read: bool,
     /// The rep has asked for its deletion.
@@ -131,6 +134,7 @@ impl Rep<'_> {
         let photo = Photo {
             content: content.clone(),
             told: told.remove(0),
+            claimed_us: backups::head(&cluster.backups.objects()).map_or(0, |head| head.as_of.0),
             is_read: false,
             is_deleted: false,
         };
