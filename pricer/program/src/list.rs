@@ -51,7 +51,7 @@ struct Row {
 pub fn run(args: &ListArgs, out: &mut Out) -> Result<(), Failure> {
     let runtime = runtime()?;
     let path = args.aws.today("on-demand");
-    let client = runtime.block_on(args.aws.access().load(ENDPOINT_REGION));
+    let client = runtime.block_on(args.aws.access().load_with_retries(ENDPOINT_REGION));
     let client = Client::new(&client);
     let (mut rows, mut text) = (Vec::new(), "instance_type,region,usd_per_hour\n".to_owned());
     for region in &args.aws.regions {

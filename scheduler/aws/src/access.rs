@@ -18,6 +18,9 @@ use crate::credentials::Renewed;
 /// Time limit of one request to AWS, and the longest silence while an object is sent or received.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Longest wait before the second try of a request. The wait before the third is at most twice as long.
+const FIRST_BACKOFF: Duration = Duration::from_millis(200);
+
 /// The proxy for calls to AWS. Only calls with TLS use it, so the metadata service is always asked directly.
 #[derive(Clone)]
 pub struct Proxy {
@@ -83,6 +86,14 @@ impl Access {
     /// and when a request may be repeated.
     pub async fn load(&self, region: &str) -> SdkConfig {
         self.load_behind(Proxy::from_env(), region).await
+    }
+
+    /// Like [`Access::load`], for requests that are safe to repeat. The SDK tries each up to three times, because a
+    /// healthy AWS also fails or throttles a request now and then.
+    pub async fn load_with_retries(&self, region: &str) -> SdkConfig {
+        let retries = RetryConfig::standard().with_initial_backoff(FIRST_BACKOFF);
+        let config = self.load(region).await.into_builder();
+        config.retry_config(retries).build()
     }
 
     async fn load_behind(&self, proxy: Option<Proxy>, region: &str) -> SdkConfig {

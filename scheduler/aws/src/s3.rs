@@ -18,6 +18,8 @@ use bytes::Bytes;
 use crate::{Access, AwsError, chain};
 
 mod account;
+#[cfg(test)]
+mod failure_tests;
 mod objects;
 mod small;
 mod uploads;
@@ -118,7 +120,7 @@ impl ChecksumVerifier {
     }
 }
 
-/// Access to S3 buckets, whatever their region.
+/// Access to S3 buckets, whatever their region. Each request is safe to repeat, and is tried up to three times.
 pub struct Buckets {
     access: Access,
     /// The AWS region that is assumed for a bucket until S3 names another one.
@@ -178,7 +180,7 @@ impl Buckets {
     }
 
     /// Uploads an object with its checksum and returns `None`. If the key already exists, returns the existing object
-    /// instead.
+    /// instead. That is this call's own object if the answer to its first try was lost.
     pub async fn put_once(&self, bucket: &str, key: &str, body: &[u8]) -> Result<Option<Bytes>, AwsError> {
         let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key).if_none_match("*");
@@ -223,7 +225,7 @@ impl Buckets {
         if let Some(known) = lock(&self.clients).get(region) {
             return known.clone();
         }
-        let config = aws_sdk_s3::config::Builder::from(&self.access.load(region).await);
+        let config = aws_sdk_s3::config::Builder::from(&self.access.load_with_retries(region).await);
         // A local stand-in for S3 has no host name per bucket, so put the bucket's name into the URL's path.
         let config = config.force_path_style(self.access.endpoint.is_some());
         let client = Client::from_conf(config.build());

@@ -50,7 +50,7 @@ macro_rules! all_pages {
 ///
 /// Why a request failed.
 pub async fn quote(sizes: &[Size]) -> Result<Quote, String> {
-    let config = Access::default().load(REGION).await;
+    let config = Access::default().load_with_retries(REGION).await;
     let who = aws_sdk_sts::Client::new(&config).get_caller_identity();
     let who = who.send().await.map_err(why)?;
     let client = Client::new(&config);
@@ -149,7 +149,7 @@ async fn rate(client: &Client, offering: &str, size: &Size) -> Result<Option<Mic
 }
 
 async fn reserved(region: &str) -> Result<Vec<(Size, u32)>, String> {
-    let client = aws_sdk_ec2::Client::new(&Access::default().load(region).await);
+    let client = aws_sdk_ec2::Client::new(&Access::default().load_with_retries(region).await);
     let states = ["active", "payment-pending", "queued"].map(str::to_owned);
     let request = client
         .describe_reserved_instances()

@@ -78,7 +78,7 @@ impl RegionClient {
 impl History {
     /// Creates a client for the spot prices of a region.
     pub async fn new(region: &str, access: &Access) -> History {
-        History::of(Client::new(&access.load(region).await))
+        History::of(Client::new(&access.load_with_retries(region).await))
     }
 
     pub(super) fn of(client: Client) -> History {

@@ -21,7 +21,7 @@ pub async fn scores(
     machines: u32,
     access: &Access,
 ) -> Result<Vec<(String, u64)>, String> {
-    let client = Client::new(&access.load(region).await);
+    let client = Client::new(&access.load_with_retries(region).await);
     let asked = client
         .get_spot_placement_scores()
         .region_names(region)
