@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
 use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use thiserror::Error;
@@ -35,6 +35,11 @@ fn broken(error: rcgen::Error) -> SignError {
     SignError::Authority(error.to_string())
 }
 
+/// A key on the curve P-256. rcgen's default, P-384, makes each handshake many times slower.
+fn new_key() -> Result<KeyPair, SignError> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(broken)
+}
+
 /// A certificate authority with its private key. Whoever has the key can act as anybody in the cluster, so only servers
 /// have it.
 pub struct Authority {
@@ -45,7 +50,7 @@ pub struct Authority {
 impl Authority {
     /// Creates an authority for a new cluster.
     pub fn create(cluster: &str) -> Result<Authority, SignError> {
-        let key = KeyPair::generate().map_err(broken)?;
+        let key = new_key()?;
         let mut own = valid(SystemTime::now(), AUTHORITY_LASTS);
         own.distinguished_name
             .push(DnType::CommonName, format!("Rebound cluster {cluster}"));
@@ -151,7 +156,7 @@ pub struct Request {
 impl Request {
     /// Makes a new key and a request for it.
     pub fn create() -> Result<Request, SignError> {
-        let key = KeyPair::generate().map_err(broken)?;
+        let key = new_key()?;
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         let request = params.serialize_request(&key).map_err(broken)?;

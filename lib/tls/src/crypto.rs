@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 
 /// The ciphers for a configuration of rustls.
 #[expect(
@@ -10,7 +11,11 @@ use rustls::crypto::CryptoProvider;
     reason = "ring has no post-quantum key exchange; deny.toml says why we keep it"
 )]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(CryptoProvider {
+        // rustls would prefer P-384, which ring computes many times slower. A new leader shakes hands with all agents.
+        kx_groups: vec![X25519, SECP256R1, SECP384R1],
+        ..rustls::crypto::ring::default_provider()
+    })
 }
 
 /// Makes these ciphers the default of this process. Call it before you build a client of reqwest, also for plain HTTP.

@@ -7,8 +7,9 @@ use std::time::{Duration, SystemTime};
 
 use rebound_tls::{
     Authority, Credentials, Live, Name, Proof, Protocol, Refusal, Request, Role, Security, Who, accept,
-    connect, fingerprint, root_cause,
+    connect, crypto_provider, fingerprint, root_cause,
 };
+use rustls::{NamedGroup, SignatureScheme};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::Endpoint;
@@ -291,4 +292,18 @@ fn an_authoritys_key_in_an_older_format_is_refused_with_the_remedy() {
         error.to_string().contains("openssl pkcs8 -topk8 -nocrypt"),
         "{error}"
     );
+}
+
+#[test]
+fn handshakes_use_the_fast_curves() {
+    let provider = crypto_provider();
+    assert_eq!(provider.kx_groups[0].name(), NamedGroup::X25519);
+    let authority = Authority::create(CLUSTER).unwrap();
+    for key in [authority.key(), Request::create().unwrap().key()] {
+        let key = provider.key_provider.load_private_key(key).unwrap();
+        assert!(
+            key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256])
+                .is_some()
+        );
+    }
 }
