@@ -141,6 +141,17 @@ def test_a_report_speaks_the_readers_language_and_takes_answers(cluster: Cluster
     assert ok(client.get(url, params={"revision": 1})) == english
 
 
+def test_a_report_is_compressed_for_a_reader_who_takes_gzip(cluster: Cluster, environment: str) -> None:
+    client = shop(cluster, environment)
+    open_visit(client, "a1")
+    add_photo(cluster, client, "a1", "1")
+    report = finish(client, "a1")
+    plain, packed = (client.get("/v1/visits/a1/report", headers={"Accept-Encoding": way}) for way in ("", "br, gzip"))
+    assert ok(plain) == ok(packed) == report
+    assert (plain.headers.get("Content-Encoding"), packed.headers["Content-Encoding"]) == (None, "gzip")
+    assert packed.num_bytes_downloaded < plain.num_bytes_downloaded
+
+
 def test_visits_are_listed_by_store_rep_state_and_day(cluster: Cluster, environment: str) -> None:
     client = cluster.client("submitter", environment)
     for visit, store, name, day in [

@@ -16,6 +16,7 @@ use flate2::read::{GzDecoder, GzEncoder};
 use http::{HeaderMap, StatusCode, Uri, header};
 use sha2::{Digest as _, Sha256};
 
+use crate::gzip::accepts_gzip;
 use crate::headers::items;
 use crate::{Path, Problem, Web};
 
@@ -103,7 +104,7 @@ impl Release {
         if items(request, "if-none-match", ',').any(|known| known == tag) {
             return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
         }
-        if items(request, "accept-encoding", ',').any(|encoding| encoding == "gzip") {
+        if accepts_gzip(request) {
             return Ok((headers, [(header::CONTENT_ENCODING, "gzip")], packed.clone()).into_response());
         }
         let mut content = Vec::new();

@@ -1,19 +1,19 @@
 //! The reports of visits, the feed of their revisions, and the rep's answers.
 
-use axum::response::{IntoResponse as _, Response};
-use http::header;
+use axum::response::Response;
+use http::HeaderMap;
 use rebound_api::text::text_opt;
 use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
 use rebound_web::time::rfc3339;
-use rebound_web::{Caller, Json, Paging, Path, Problem, Query, Routes, Wait};
+use rebound_web::{Caller, Json, Paging, Path, Problem, Query, Routes, Wait, gzip_json};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::watch::{finished, through_outage};
-use crate::ShelfCaller as _;
 use crate::language::Preferred;
+use crate::{ShelfCaller as _, blocking};
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -43,6 +43,7 @@ async fn get_report(
     Query(which): Query<WhichReport>,
     language: Preferred,
     Wait(wait): Wait,
+    headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let revision = which.revision.map_or(0, u64::from);
     let read = || async {
@@ -63,7 +64,7 @@ async fn get_report(
     } else {
         read().await?
     };
-    Ok(([(header::CONTENT_TYPE, "application/json")], report).into_response())
+    blocking(move || gzip_json(&headers, report)).await
 }
 
 /// A stored revision of a report.
