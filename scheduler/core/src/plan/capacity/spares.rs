@@ -112,12 +112,15 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     let spares = policy.spares.as_ref()?;
     // Running machines use up offers: that of an unmeasured type, of a pool under probe, or of a commitment. If they
     // counted here, each spare that is bought would change the type, and the next round would buy another.
-    let at_rest = Fleet {
+    let mut at_rest = Fleet {
         units: Vec::new(),
         ..fleet.clone()
     };
+    // One failure is no reason to replace all spares. So a pool counts until it has refused or failed twice.
+    for record in at_rest.pools.values_mut().filter(|record| record.refusals == 1) {
+        record.closed_until = None;
+    }
     let (mut offers, _) = ranked_offers(now, &at_rest, &spares.recogniser, &Locality::default());
-    // One failure is no reason to replace all spares.
     offers.retain(|offer| !has_failed_twice(fleet, offer.pool));
     let on_demand = || {
         offers

@@ -137,6 +137,39 @@ fn a_spare_is_bought_once_and_stopped() {
 }
 
 #[test]
+fn a_spare_is_replaced_only_after_its_type_was_refused_twice() {
+    let mut fleet = Fleet {
+        market: sizes::wants(0).market,
+        ..keeping(12, 80, 10)
+    };
+    let wanted = &plan(&fleet).buy[0].wanted;
+    let pool = wanted.pool(&wanted.choices[0]);
+    fleet.stopped = vec![StoppedSpare {
+        pool: pool.clone(),
+        ..resting(1, true)
+    }];
+    for (refusals, replaced) in [(1, 0), (2, 1)] {
+        let shut = PoolRecord {
+            refusals,
+            closed_until: Some(later(30)),
+            ..PoolRecord::default()
+        };
+        let same = fleet
+            .market
+            .pools
+            .keys()
+            .filter(|other| other.instance_type == pool.instance_type);
+        fleet.pools = same.map(|pool| (pool.clone(), shut.clone())).collect();
+        let scale = plan(&fleet);
+        assert_eq!(
+            (scale.buy.len(), scale.release.len()),
+            (replaced, replaced),
+            "{scale:?}"
+        );
+    }
+}
+
+#[test]
 fn machines_that_cannot_start_promise_nothing() {
     let mut fleet = keeping(100, 40, 100);
     fleet.needs[0].due = vec![(Some(later(40)), 100)];
