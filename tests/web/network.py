@@ -41,6 +41,7 @@ class Network(http.server.ThreadingHTTPServer):
         # The status with which a portal answers everything.
         self.portal: int | None = None
         self.holds_events = False
+        self.loses_request: Callable[[str], bool] = lambda path: False
         self.loses_answer: Callable[[str, str], bool] = lambda method, path: False
         self.change_path: Callable[[str], str] = lambda path: path
         self.change_body: Callable[[str, bytes], bytes] = lambda path, body: body
@@ -88,6 +89,9 @@ class Request(http.server.BaseHTTPRequestHandler):
 
     def route(self) -> None:
         network, left = self.server, int(self.headers["Content-Length"] or 0)
+        if network.loses_request(self.path):
+            self.rfile.read(left)
+            return None
         if portal := network.portal:
             self.rfile.read(left)
             return self.answer(portal, [("Content-Type", "text/html"), ("Location", "/portal")], b"<h1>Welcome</h1>")

@@ -27,8 +27,8 @@ class Storm:
 
     def take_turns(self):
         """The other tenant's rep signs in. Old tabs stay open, and their changes get no answers until then."""
-        self.network.change_path = lambda path: "/lost" if re.match("/v1/(visits/|uploads)", path) else path
-        self.network.loses_answer = lambda method, path: bool(re.match("/v1/(visits/|uploads)", path))
+        self.network.loses_request = lambda path: bool(re.match("/v1/(visits/|uploads)", path))
+        self.network.loses_answer = lambda method, path: False
         self.network.portal, self.network.cut_at, self.network.is_cut = None, float("inf"), False
         self.tenants.reverse()
         self.new_tab()
