@@ -60,7 +60,9 @@ def test_results_come_although_they_take_longer_than_the_timeout(
 
 
 def test_a_command_works_although_a_handshake_takes_over_a_second(new_cluster: Callable[..., Cluster]) -> None:
-    assert over(Line(1e6, 1.2), new_cluster(servers=1, workers=0), "job", "list", "-o", "json").stdout.strip() == "[]"
+    """The third try succeeds after 4.5 s. With one limit for both round trips, only the fifth would, after 8.4 s."""
+    cluster = new_cluster(servers=1, workers=0)
+    assert over(Line(1e6, 1.2), cluster, "--timeout", "8s", "job", "list", "-o", "json").stdout.strip() == "[]"
 
 
 def test_a_large_request_gets_the_time_in_which_it_lies_in_a_buffer(

@@ -26,7 +26,7 @@ pub(crate) const BYTES_PER_MS_MIN: usize = 50;
 pub const PATIENCE_MAX: u32 = 8;
 /// Time limit of a test call to a webhook. Servers wait 30 s for the receiver.
 pub const WEBHOOK_TEST_TIMEOUT: Duration = Duration::from_secs(35);
-/// Longest wait for a connection to a server.
+/// Longest wait for the handshake with a server, and then for its first words.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest wait for a connection to a member, if a load balancer could pass the call on instead.
 pub const DIRECT_TIMEOUT: Duration = Duration::from_millis(250);

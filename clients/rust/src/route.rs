@@ -216,7 +216,7 @@ impl Route {
             .balancer_before(address)
             .filter(|_| !self.servers.iter().any(|one| one == address))
             .map_or(CONNECT_TIMEOUT * patience, |_| DIRECT_TIMEOUT);
-        let connection = connect(address, limit.min(longest), &self.security).await?;
+        let connection = within(limit, connect(address, longest, &self.security)).await??;
         self.lock()
             .channels
             .insert(address.to_string(), connection.clone());
@@ -234,6 +234,7 @@ impl Route {
     }
 }
 
+/// Opens a connection. The handshake and the server's first words take a round trip each, so each gets the time `limit`.
 async fn connect(address: &str, limit: Duration, security: &Security) -> Result<Connection, String> {
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|_| "not an address".to_string())?;
@@ -241,17 +242,19 @@ async fn connect(address: &str, limit: Duration, security: &Security) -> Result<
         .connect_timeout(limit.max(CONNECT_TIMEOUT))
         .tcp_nodelay(true);
     let progress = Progress::default();
-    let connecting = async {
-        let channel = rebound_tls::connect_with_progress(&endpoint, security, None, progress.clone()).await?;
-        // The kernel accepts connections for a frozen server too. A living one sends HTTP/2's settings at once.
-        progress.begun().await;
-        Ok::<_, tonic::transport::Error>(channel)
-    };
-    match tokio::time::timeout(limit, connecting).await {
-        Ok(Ok(channel)) => Ok(Connection { channel, progress }),
-        Ok(Err(error)) => Err(root_cause(&error)),
-        Err(_) => Err("no connection in time".into()),
-    }
+    let handshake = rebound_tls::connect_with_progress(&endpoint, security, None, progress.clone());
+    let channel = within(limit, handshake)
+        .await?
+        .map_err(|error| root_cause(&error))?;
+    // The kernel accepts connections for a frozen server too. A living one sends HTTP/2's settings at once.
+    within(limit, progress.begun()).await?;
+    Ok(Connection { channel, progress })
+}
+
+async fn within<F: Future>(limit: Duration, connecting: F) -> Result<F::Output, String> {
+    tokio::time::timeout(limit, connecting)
+        .await
+        .map_err(|_| "no connection in time".into())
 }
 
 #[cfg(test)]
