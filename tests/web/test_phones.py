@@ -279,11 +279,20 @@ def test_an_open_tab_keeps_its_worker_through_a_release_and_a_rollback(north, ne
     expect(phone.get_by_role("link", name="Second")).to_be_visible()
 
 
-def test_a_worker_that_has_saved_no_newest_page_is_replaced_at_once(north, network, phone):
+def test_a_worker_that_has_saved_no_newest_page_is_replaced_in_an_open_tab(north, network, phone):
     north.begin_visit(phone)
     phone.evaluate("window.first = navigator.serviceWorker.controller; caches.delete('/rep/newest')")
     publish_release(network, "Second")
-    wake_until(phone, "the new worker takes over", lambda: phone.evaluate("first.state") == "redundant")
+    saves_release(phone, True)
+    browser = phone.context.new_cdp_session(phone)
+    browser.send("ServiceWorker.enable")
+
+    def has_taken_over():
+        # Chromium keeps an old worker for minutes if requests reach it at this moment.
+        browser.send("ServiceWorker.stopAllWorkers")
+        return phone.evaluate("first.state") == "redundant"
+
+    until("the new worker takes over, although the tab stays open", has_taken_over, 60, 0.5)
 
 
 def test_a_release_waits_for_the_end_of_a_visit_but_not_for_a_busy_worker(north, network, phone):
