@@ -250,8 +250,8 @@ lint: setup lint-format lint-python lint-pages ## Format, shell syntax, ruff, my
 lint-format: rust
 	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 \
 		|| rustup component add rustfmt clippy
-	@for script in .ci/run $$(find . -name '*.sh' -not -path './target/*' -not -path './node_modules/*' -not -path './.*'); do \
-		bash -n "$$script" || exit 1; \
+	@for script in .ci/run .config/*.sh $$(find . -name '*.sh' -not -path './target/*' -not -path './node_modules/*' -not -path './.*'); do \
+		bash -O extglob -n "$$script" || exit 1; \
 	done
 	@cargo fmt --all --check
 

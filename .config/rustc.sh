@@ -12,8 +12,27 @@ shopt -s extglob
 case "$CARGO_PKG_NAME $* " in
   *" --crate-name build_script_"*) ;;
   # These tests compute for longer than optimising takes.
-  rebound-@(core|insight|photos|sim|visits|world)" "*" --test "*) exec "$@" "${fixed[@]}" ;;
+  rebound-@(core|insight|photos|sim|visits|world)" "*" --test "*) set -- "$@" "${fixed[@]}" ;;
   # A program mostly calls its libraries. The one with a package's unit tests compiles the whole package once more.
-  rebound*" --test "* | rebound*" --crate-type bin "*) exec "$@" "${fixed[@]}" "${unoptimised[@]}" ;;
+  rebound*" --test "* | rebound*" --crate-type bin "*) set -- "$@" "${fixed[@]}" "${unoptimised[@]}" ;;
 esac
-exec "$@"
+
+out=
+if [[ $CARGO_PKG_NAME = @(rebound*|workspace-hack) ]]; then
+  for word; do
+    if [ "${previous-}" = --out-dir ]; then out=$word; fi
+    previous=$word
+  done
+fi
+[ -n "$out" ] || exec "$@"
+
+# For our own crates, note the checksums of the files that rustc has read. reuse.sh needs them. The list stays empty if
+# rustc fails, or if a file changes meanwhile.
+sums=$out/sources.sha256
+: >"$sums"
+"$@" || exit
+mapfile -t sources < <(sed -n 's/^\([^#].*\):$/\1/p' "$out"/*.d)
+sources=("${sources[@]#"$PWD/"}")
+if changed="$(find "${sources[@]}" -maxdepth 0 -newer "$sums" 2>/dev/null)" && [ -z "$changed" ]; then
+  sha256sum -- "${sources[@]}" </dev/null >"$sums"
+fi

@@ -30,6 +30,7 @@ mod rejoin;
 mod relay;
 mod rendered;
 mod report_watch;
+mod reuse;
 mod same_shelf;
 mod secure;
 mod snapshots;

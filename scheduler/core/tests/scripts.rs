@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 
 fn folder() -> PathBuf {
-    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts"))
+    PathBuf::from("../../tests/scripts")
 }
 
 macro_rules! scripts {

@@ -8,7 +8,7 @@
 use std::env;
 use std::fs::File;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Something that some tests need, and that a machine may lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,8 +132,24 @@ pub fn cases(folder: &str) -> Option<PathBuf> {
     existing(data_folder().with_file_name("cases").join(folder), Need::CASES)
 }
 
+/// The root of the clone in which this test runs. That may not be the clone that compiled it, if two share a target
+/// directory.
+///
+/// # Panics
+///
+/// If the test runs outside a clone.
+#[must_use]
+pub fn root() -> PathBuf {
+    let package = env::current_dir().expect("cargo starts a test in its package's folder");
+    package
+        .ancestors()
+        .find(|folder| folder.join("Cargo.lock").is_file())
+        .expect("the tests lie in a folder of the project")
+        .to_owned()
+}
+
 fn data_folder() -> PathBuf {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
+    let beside = || root().join("../shared/data");
     env::var_os("REBOUND_SHARED_DATA").map_or_else(beside, PathBuf::from)
 }
 

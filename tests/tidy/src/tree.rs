@@ -1,24 +1,11 @@
 //! The project's own files, as git knows them.
 
-use std::env;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use rebound_needs::Need;
-
-/// The project's root folder.
-pub fn root() -> PathBuf {
-    // Prefer the run-time value of `CARGO_MANIFEST_DIR` to the compiled-in one: if two clones share a target directory,
-    // this program may have been compiled in the other clone.
-    let package = env::var_os("CARGO_MANIFEST_DIR")
-        .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
-    package
-        .ancestors()
-        .find(|folder| folder.join("Cargo.lock").is_file())
-        .expect("the tests lie in a folder of the project")
-        .to_owned()
-}
+pub use rebound_needs::root;
 
 /// A file of the project.
 #[derive(Debug)]

@@ -362,7 +362,7 @@ fn the_assortment_agrees_with_the_findings() {
 
 #[test]
 fn the_published_schema_names_what_reports_have_and_nothing_else() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/shelf-report.schema.json");
+    let path = "../docs/shelf-report.schema.json";
     let text = std::fs::read_to_string(path).expect("the schema is there");
     let schema: Value = serde_json::from_str(&text).expect("the schema is JSON");
     let mut names = BTreeSet::new();
