@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use rebound_tls::{Live, crypto_provider};
+use rebound_tls::{Live, crypto_provider, server_crypto_provider};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -83,7 +83,7 @@ impl Certificate {
 
     /// Accepts TLS 1.2 and 1.3. It asks for no certificate, because a browser would pass that question on to its user.
     pub fn acceptor(self: Arc<Self>) -> TlsAcceptor {
-        let mut config = ServerConfig::builder_with_provider(crypto_provider())
+        let mut config = ServerConfig::builder_with_provider(server_crypto_provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_no_client_auth()

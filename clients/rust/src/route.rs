@@ -234,7 +234,7 @@ impl Route {
     }
 }
 
-/// Opens a connection. The handshake and the server's first words take a round trip each, so each gets the time `limit`.
+/// Opens a connection. The handshake and the server's first words take a round trip each, so each gets `limit`.
 async fn connect(address: &str, limit: Duration, security: &Security) -> Result<Connection, String> {
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|_| "not an address".to_string())?;

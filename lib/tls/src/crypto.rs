@@ -18,7 +18,17 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
     })
 }
 
-/// Makes these ciphers the default of this process. Call it before you build a client of reqwest, also for plain HTTP.
+/// The ciphers for a server. They lack the key exchange on P-384, because rustls insists on it if the client
+/// knows it. That would cost each connection a round trip more.
+pub fn server_crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(CryptoProvider {
+        kx_groups: vec![X25519, SECP256R1],
+        ..Arc::unwrap_or_clone(crypto_provider())
+    })
+}
+
+/// Makes [`crypto_provider`] the default of this process. Call it before you build a client of reqwest, also for
+/// plain HTTP.
 pub fn install_crypto_provider() {
     // Ignore the error: it means that they are the default already.
     let _ = Arc::unwrap_or_clone(crypto_provider()).install_default();

@@ -31,7 +31,7 @@ pub use certificate::{Certificate, REPLACED, Refusal, expiry, fingerprint};
 #[cfg(feature = "grpc")]
 pub use connect::{Security, connect, connect_with_progress, is_distrust};
 pub use credentials::{Credentials, CredentialsError, Trust};
-pub use crypto::{crypto_provider, install_crypto_provider};
+pub use crypto::{crypto_provider, install_crypto_provider, server_crypto_provider};
 #[cfg(feature = "grpc")]
 pub use enrol::{EnrolError, Enrolled, WorkerClaims, enrol, renew, root_cause};
 pub use files::write as write_private;

@@ -17,7 +17,7 @@ use rustls::{
 
 use crate::certificate::{Certificate, Refusal, Side};
 use crate::credentials::{Credentials, CredentialsError, Trust};
-use crate::crypto::crypto_provider;
+use crate::crypto::{crypto_provider, server_crypto_provider};
 use crate::name::Who;
 
 /// How often the credential files are checked for changes.
@@ -212,7 +212,7 @@ fn server(
     let auth = OptionalClientAuth {
         provider: crypto_provider(),
     };
-    let mut config = ServerConfig::builder_with_provider(crypto_provider())
+    let mut config = ServerConfig::builder_with_provider(server_crypto_provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(Arc::new(auth))
