@@ -60,7 +60,7 @@ def test_results_come_although_they_take_longer_than_the_timeout(
 
 
 def test_a_command_works_although_a_handshake_takes_over_a_second(new_cluster: Callable[..., Cluster]) -> None:
-    """The third try succeeds after 4.5 s. With one limit for both round trips, only the fifth would, after 8.4 s."""
+    """The third try succeeds after 4.5 s. A second hello of TLS, or one limit for both round trips, takes 8.4 s."""
     cluster = new_cluster(servers=1, workers=0)
     assert over(Line(1e6, 1.2), cluster, "--timeout", "8s", "job", "list", "-o", "json").stdout.strip() == "[]"
 
