@@ -17,7 +17,9 @@ for sums in "${CARGO_TARGET_DIR:-target}"/release/build/*/*/out/sources.sha256; 
     # The crate has the path of another clone compiled in.
     folder="$(sed -n 's/^# env-dep:CARGO_MANIFEST_DIR=//p' "$inputs")"
     if [[ -n $folder && $folder/ != "$(pwd -P)"/* ]]; then continue; fi
-    # Cargo compares the sources with this file's time stamp. It still checks the flags and the dependencies.
-    if sha256sum --check --status "$sums" 2>/dev/null; then find "$out/../fingerprint" -name 'dep-*' -exec touch {} +; fi
+    if sha256sum --check --status "$sums" < <(git -c safe.directory='*' ls-files '*clippy.toml') 2>/dev/null; then
+      # Cargo compares the sources with this file's time stamp. It still checks the flags and the dependencies.
+      find "$out/../fingerprint" -name 'dep-*' -exec touch {} +
+    fi
   done
 done

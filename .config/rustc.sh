@@ -34,5 +34,6 @@ sums=$out/sources.sha256
 mapfile -t sources < <(sed -n 's/^\([^#].*\):$/\1/p' "$out"/*.d)
 sources=("${sources[@]#"$PWD/"}")
 if changed="$(find "${sources[@]}" -maxdepth 0 -newer "$sums" 2>/dev/null)" && [ -z "$changed" ]; then
-  sha256sum -- "${sources[@]}" </dev/null >"$sums"
+  # A new clippy.toml can change a result too, although no run has read it. So also note which of them exist.
+  git -c safe.directory='*' ls-files '*clippy.toml' 2>/dev/null | sha256sum -- - "${sources[@]}" >"$sums"
 fi

@@ -82,6 +82,16 @@ fn a_clone_with_another_file_is_compiled_although_it_is_older_than_the_build() {
 }
 
 #[test]
+fn a_clone_with_new_rules_for_clippy_is_compiled() {
+    let Some(parent) = parent() else { return };
+    build(&clone(parent.path(), "first", PRINTS_WORD, "tea"));
+    let strict = clone(parent.path(), "strict", PRINTS_WORD, "tea");
+    fs::write(strict.join("clippy.toml"), "").expect("a file of ours");
+    run(&strict, Command::new("git").args(["add", "."]));
+    assert_eq!(build(&strict), ("tea".to_owned(), true));
+}
+
+#[test]
 fn checksums_do_not_count_for_a_later_build_without_them() {
     let Some(parent) = parent() else { return };
     let noted = clone(parent.path(), "noted", PRINTS_WORD, "tea");
