@@ -182,6 +182,15 @@ def test_the_clusters_certificate_serves_both_versions_of_http(new_cluster: NewC
             assert client.get("/v1/jobs", headers={"Cookie": f"rebound={cluster.token('reader')}"}).status_code == 401
 
 
+def test_a_handshake_takes_one_hello(new_cluster: NewCluster) -> None:
+    need("openssl", shutil.which("openssl"), "install the package openssl")
+    server = new_cluster(servers=1, config="web.plain = false", workers=0).servers[0]
+    # As a browser does, offer three curves, and send a key only for the first.
+    command = ["openssl", "s_client", "-msg", "-groups", "X25519:P-256:P-384", "-connect", server.web]
+    trace = subprocess.run(command, input="", check=True, capture_output=True, text=True, timeout=60).stdout
+    assert trace.count("ClientHello") == 1, trace
+
+
 def test_an_own_certificate_is_renewed_without_a_restart(new_cluster: NewCluster, tmp_path: Path) -> None:
     need("openssl", shutil.which("openssl"), "install the package openssl")
     certificate, key = tmp_path / "cert.pem", tmp_path / "key.pem"

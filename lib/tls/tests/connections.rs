@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rebound_tls::{
-    Authority, Credentials, Live, Name, Proof, Protocol, Refusal, Request, Role, Security, Who, accept,
-    connect, crypto_provider, fingerprint, root_cause,
+    Authority, Credentials, Live, Name, Proof, Protocol, Refusal, Request, Role, Security, Stream, Who,
+    accept, connect, crypto_provider, fingerprint, root_cause,
 };
-use rustls::{NamedGroup, SignatureScheme};
+use rustls::{HandshakeKind, NamedGroup, SignatureScheme};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::Endpoint;
@@ -50,22 +50,26 @@ fn live(authority: &Authority, name: &Name) -> Arc<Live> {
     Arc::new(Live::new(credentials).unwrap())
 }
 
-/// What the server learns of a client with these credentials.
-async fn proof(server: &Live, client: &Security) -> Proof {
+/// The server's end of a connection, and what the server learns of a client with these credentials.
+async fn accepted(server: &Live, client: &Security) -> (Stream, Proof) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
     let calling = connect(&endpoint, client, None);
     let accepting = async {
         let (stream, _) = listener.accept().await.unwrap();
-        accept(stream, server, Protocol::Grpc).await.unwrap().1
+        accept(stream, server, Protocol::Grpc).await.unwrap()
     };
     tokio::select! {
-        proof = accepting => proof,
+        accepted = accepting => accepted,
         // This branch never ends: the channel is ready only once the server has spoken HTTP/2, and the test's server
         // never does.
         _ = async { let _ = calling.await; std::future::pending::<()>().await } => unreachable!(),
     }
+}
+
+async fn proof(server: &Live, client: &Security) -> Proof {
+    accepted(server, client).await.1
 }
 
 /// Why the client does not connect to the server. `id`: the id that the server must have.
@@ -294,10 +298,23 @@ fn an_authoritys_key_in_an_older_format_is_refused_with_the_remedy() {
     );
 }
 
+#[tokio::test]
+async fn a_handshake_takes_one_hello_on_the_fast_curve() {
+    let authority = Authority::create(CLUSTER).unwrap();
+    let server = live(&authority, &name(CLUSTER, Who::Server(2)));
+    let client = Security::Tls(live(&authority, &ada()));
+    let (Stream::Tls(stream), _) = accepted(&server, &client).await else {
+        panic!("the client speaks TLS");
+    };
+    let (_, state) = stream.get_ref();
+    assert_eq!(state.handshake_kind(), Some(HandshakeKind::Full));
+    let group = state.negotiated_key_exchange_group().unwrap();
+    assert_eq!(group.name(), NamedGroup::X25519);
+}
+
 #[test]
-fn handshakes_use_the_fast_curves() {
+fn keys_use_the_fast_curve() {
     let provider = crypto_provider();
-    assert_eq!(provider.kx_groups[0].name(), NamedGroup::X25519);
     let authority = Authority::create(CLUSTER).unwrap();
     for key in [authority.key(), Request::create().unwrap().key()] {
         let key = provider.key_provider.load_private_key(key).unwrap();
