@@ -538,7 +538,7 @@ async fn real_photos_are_recognised_by_a_real_model() {
     let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     let photos = uris.len();
-    let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("recognisers");
+    let shipped = rebound_needs::root().join("agent/recognisers");
     let mut command = place.command_of(&cluster, 2, &shipped);
     command.args(["--recogniser", "grocery81", "--memory-mib", "1024"]);
     let begun = Instant::now();

@@ -20,7 +20,7 @@ const BLUE: Rgb<u8> = Rgb([0, 0, 255]);
 fn detector(dir: &Path, export: &str, more: &str) -> PathBuf {
     let folder = dir.join(export);
     fs::create_dir(&folder).unwrap();
-    let models = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/detectors");
+    let models = Path::new("tests/detectors");
     let model = fs::read(models.join(format!("{export}.onnx"))).unwrap();
     fs::write(folder.join("model.onnx"), &model).unwrap();
     let sha256 = hex::encode(Sha256::digest(&model));

@@ -32,7 +32,7 @@ fn python() -> Option<PathBuf> {
 
 /// The Python reference's top label for each photo.
 fn by_python(python: &Path, photos: &Path) -> BTreeMap<String, String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/reference/grocery81.py");
+    let script = rebound_needs::root().join("tests/reference/grocery81.py");
     let output = Command::new(python).arg(script).arg(photos).output().unwrap();
     assert!(
         output.status.success(),

@@ -57,7 +57,7 @@ fn overlap(a: [u32; 4], b: [u32; 4]) -> f64 {
 fn a_picture_names_its_packs_only_while_its_gallery_is_in_use() {
     let Some(mut child) = shelf() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let photo = Path::new(env!("CARGO_MANIFEST_DIR")).join("assets/shelves/shelf-0001.jpg");
+    let photo = rebound_needs::root().join("agent/assets/shelves/shelf-0001.jpg");
     let plain = asked(&mut child, Action::Recognise, &photo);
     let pack = *packs(&plain)
         .iter()

@@ -88,7 +88,7 @@ fn every_file_is_read_whole() {
 }
 
 fn shipped_prices() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios/prices")
+    rebound_needs::root().join("scenarios/prices")
 }
 
 #[test]

@@ -2,7 +2,6 @@
 //! not compile the generator. This needs no other package of ours, so it runs while these still lack a new field.
 
 use std::fs;
-use std::path::Path;
 
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
@@ -25,10 +24,9 @@ const FILES: [&str; 11] = [
 
 /// What the `.proto` files declare. The compiler `protox` is pure Rust, so the machine needs no `protoc`.
 fn descriptors() -> FileDescriptorSet {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let files = FILES.map(|file| format!("rebound/v1/{file}.proto"));
-    let compiled = protox::compile(files, [folder]).expect("the files are sound");
-    let found = fs::read_dir(folder.join("rebound/v1")).expect("it is there");
+    let compiled = protox::compile(files, ["."]).expect("the files are sound");
+    let found = fs::read_dir("rebound/v1").expect("it is there");
     assert_eq!(
         found.count(),
         compiled.file.len(),
@@ -39,7 +37,6 @@ fn descriptors() -> FileDescriptorSet {
 
 #[test]
 fn the_generated_code_is_of_these_files() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let out = tempfile::tempdir().expect("a folder");
     tonic_prost_build::configure()
         .bytes(".rebound.v1")
@@ -53,13 +50,12 @@ fn the_generated_code_is_of_these_files() {
         ("src/v1.rs", code),
         ("src/v1.binpb", descriptors().encode_to_vec()),
     ] {
-        let kept = folder.join(name);
-        if fs::read(&kept).unwrap_or_default() != made {
+        if fs::read(name).unwrap_or_default() != made {
             assert!(
                 std::env::var_os(WRITE).is_some(),
                 "proto/{name} is not of these .proto files: run `make proto`"
             );
-            fs::write(&kept, &made).expect("it can be written");
+            fs::write(name, &made).expect("it can be written");
         }
     }
 }

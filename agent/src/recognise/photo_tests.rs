@@ -317,13 +317,7 @@ fn a_jpeg_that_lacks_only_its_end_marker_is_taken() {
 #[test]
 fn the_limits_lie_above_what_phones_write() {
     use rebound_agent_protocol::manifest::{Limits, Manifest};
-    let shipped = |name| {
-        Manifest::load(
-            &Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join("recognisers")
-                .join(name),
-        )
-    };
+    let shipped = |name| Manifest::load(&Path::new("recognisers").join(name));
     let shipped = ["grocery81", "shelf", "shelf-text"].map(|name| shipped(name).unwrap().limits);
     for limits in shipped.into_iter().chain([Limits::default()]) {
         let limits = PhotoLimits {

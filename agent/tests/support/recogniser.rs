@@ -16,9 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Folder of a recogniser that belongs to the project.
 pub fn recogniser(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("recognisers")
-        .join(name)
+    rebound_needs::root().join("agent/recognisers").join(name)
 }
 
 /// Whether ONNX Runtime is installed. If not, records that the test is skipped.

@@ -331,8 +331,7 @@ fn limits_hold_at_the_limit_and_one_over() {
 /// The published schema of job specifications must have the same fields and the same bounds as the parser.
 #[test]
 fn the_schema_agrees() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/job-spec.schema.json");
-    let text = std::fs::read_to_string(path).expect("the schema is there");
+    let text = std::fs::read_to_string("../docs/job-spec.schema.json").expect("the schema is there");
     let schema: serde_json::Value = serde_json::from_str(&text).expect("the schema is JSON");
     let names = |pointer: &str| {
         let object = schema

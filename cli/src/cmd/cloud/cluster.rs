@@ -177,11 +177,11 @@ mod tests {
 
     #[test]
     fn the_certificates_that_ship_count_for_their_regions_only() {
-        let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/aws/amazon-identity.pem");
+        let shipped = Path::new("../deploy/aws/amazon-identity.pem");
         for region in ["us-east-1", "eu-west-1", "ap-east-1"] {
-            assert!(identity(Some(&shipped), region, true).is_ok(), "{region}");
+            assert!(identity(Some(shipped), region, true).is_ok(), "{region}");
         }
-        let why = identity(Some(&shipped), "xx-north-9", true).unwrap_err();
+        let why = identity(Some(shipped), "xx-north-9", true).unwrap_err();
         assert!(why.contains("no certificate for xx-north-9"), "{why}");
         assert!(
             identity(None, "eu-west-1", false)

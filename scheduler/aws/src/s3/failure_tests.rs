@@ -67,7 +67,7 @@ async fn a_busy_s3_is_told_from_one_that_refuses() {
 
 #[tokio::test]
 async fn two_failures_of_s3_fail_no_call_and_each_try_has_the_whole_content() {
-    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
+    let file = std::path::PathBuf::from("Cargo.toml");
     let text = std::fs::read_to_string(&file).unwrap();
     for call in ["upload", "write", "put_once", "download", "has", "delete"] {
         let (buckets, bodies) = s3(vec![(500, "InternalError"), (503, "SlowDown")]).await;
