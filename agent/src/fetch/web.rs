@@ -458,13 +458,13 @@ impl Refused {
     }
 }
 
-/// A client for photos. It still loads from `http://` if the system has no certificates of authorities.
 /// A client for signed addresses in S3.
 pub fn s3_client() -> Result<Client, WebError> {
     rebound_tls::install_crypto_provider();
     client(Proxy::from_env().as_ref())
 }
 
+/// A client for photos. It still loads from `http://` if the system has no certificates of authorities.
 fn client(proxy: Option<&Proxy>) -> Result<Client, WebError> {
     let builder = || {
         let builder = Client::builder()
