@@ -187,7 +187,7 @@ fn a_run_is_replayed_without_a_difference_and_its_bill_is_right() {
         ],
     );
     fs::write(&figures, played.to_string()).expect("a folder of ours");
-    let bill = rebound_needs::root().join("tests/bill.py");
+    let bill = tree::root().join("tests/bill.py");
     let billed = run(
         Command::new("python3").arg(bill).arg(&figures),
         Deadline::seconds(60),
@@ -385,7 +385,7 @@ fn a_setting_that_a_scenario_cannot_play_is_refused_with_its_line() {
 
 #[test]
 fn stragglers_that_were_moved_do_not_make_the_next_wave_look_slow() {
-    let scenarios = rebound_needs::root().join("scenarios");
+    let scenarios = tree::root().join("scenarios");
     let compared = json(
         &scenarios,
         &["sim", "compare", "heavy-tail.toml", "--seeds", "1", "--no-bounds"],
