@@ -4,6 +4,7 @@ import base64
 import gzip
 import hashlib
 import io
+import re
 import tarfile
 import threading
 import time
@@ -103,6 +104,15 @@ def steps(roll: dict[str, Any]) -> list[str]:
     return [one["step"] for one in roll["steps"]]
 
 
+def ended_by(world: World) -> dict[str, str]:
+    """For each machine that a roll ended, the machine of the leader that logged this step."""
+    return {
+        ended: log.parent.name
+        for log in world.folder.glob("machines/*/console.log")
+        for ended in re.findall(r"(i-\w+) of server \d+ at \S+ ends;", log.read_text(errors="replace"))
+    }
+
+
 def wait_for_roll(world: World, goal: str) -> Any:
     """The last roll, once it has this goal and has ended."""
 
@@ -162,7 +172,10 @@ def test_a_release_and_then_a_scheduled_size_arrive_with_no_call_refused(cluster
     for roll in done["rolls"]:
         each_server = ["select", "replace", "caught_up"]
         assert [one for one in steps(roll) if one != "hand_over"] == ["begin", *each_server * 3, "end"]
-        assert "hand_over" in steps(roll) and all(one["why"] for one in roll["steps"])
+        assert all(one["why"] for one in roll["steps"])
+    # No leader ends its own machine. It hands over first, unless a stalled disk has caused an election by then.
+    leaders = ended_by(cluster)
+    assert leaders and all(ended != leader for ended, leader in leaders.items()), leaders
     assert [(has_release(one, release), one.record["InstanceType"]) for one in cluster.servers()] == [(True, LARGE)] * 3
     generations = [(one["kind"], one["state"]) for one in done["generations"]]
     assert generations == [("configuration", "good"), ("release", "good")]
