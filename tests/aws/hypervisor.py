@@ -150,7 +150,7 @@ class Hypervisor:
         self.devices: dict[str, int] = {}
 
     def run(self) -> None:
-        guests = self.guests
+        guests, slow = self.guests, self.folder / "slow-metadata"
 
         class Metadata(BaseHTTPRequestHandler):
             def do_PUT(self) -> None:
@@ -164,6 +164,8 @@ class Hypervisor:
                 self.say(*((401, "") if not has_token else (404, "") if value is None else (200, value)))
 
             def say(self, status: int, text: str) -> None:
+                if slow.exists():
+                    time.sleep(float(slow.read_text()))
                 self.send_response_only(status)
                 self.send_header("X-aws-ec2-metadata-token-ttl-seconds", "21600")
                 self.send_header("Content-Length", str(len(text.encode())))

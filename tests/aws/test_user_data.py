@@ -13,6 +13,9 @@ from user_data import rendered
 pytestmark = pytest.mark.world
 
 PROGRAM = b'#!/bin/sh\n[ "$1" = config ] || { echo "started with $*"; exec sleep infinity; }\n'
+OLD_CURL = """#!/bin/bash
+curl() { case "$*" in *aws-sigv4*) return 2 ;; esac; command curl "$@"; }
+"""
 WORKER = {"servers": '["10.0.0.5:7401"]', "photos": '["s3://photos/"]', "results": "", "invitation": ""}
 WORKER |= {"give_up_minutes": "30"}
 
@@ -54,15 +57,21 @@ def test_an_archive_with_another_checksum_is_not_installed(world, release):
 
 
 def test_the_aws_cli_fetches_what_curl_cannot(world, release):
-    old_curl = """#!/bin/bash
-curl() { case "$*" in *aws-sigv4*) return 2 ;; esac; command curl "$@"; }
-"""
     world.client("s3").put_object(Bucket="home", Key="boot/invitation", Body=b"come in")
     script = rendered("worker.sh", **release, **WORKER | {"invitation": "s3://home/boot/invitation"})
-    for before in ["", old_curl]:
+    for before in ["", OLD_CURL]:
         machine = boot(world, before + script, "started with")
         assert machine.path("/etc/rebound/invitation").read_text() == "come in"
         assert machine.log().count("the AWS CLI fetches") == (2 if before else 0)
+
+
+@pytest.mark.parametrize("role", ["server", "worker"])
+def test_a_machine_boots_although_its_metadata_is_slow(world, release, role, request):
+    volume = world.client("ec2").create_volume(AvailabilityZone=f"{HOME}a", Size=1)["VolumeId"]
+    script = rendered(f"{role}.sh", **release, **WORKER, volume=volume, config="", log_group="", cluster="")
+    request.addfinalizer(lambda: world.delay_metadata(0))
+    world.delay_metadata(1.5)
+    assert "user data ended with 0" in boot(world, OLD_CURL + script, "user data ended with").log()
 
 
 def test_an_image_with_the_archive_installs_nothing(world, release):

@@ -122,6 +122,11 @@ class World(Account):
         """From now on EC2 lists machines of this image as running, but they never boot."""
         (self.folder / f"broken-{image}").touch()
 
+    def delay_metadata(self, seconds: float) -> None:
+        """From now on the metadata service takes this long for each answer."""
+        (self.folder / "slow-metadata.part").write_text(str(seconds))
+        (self.folder / "slow-metadata.part").replace(self.folder / "slow-metadata")
+
     def set_environment(self, **variables: str) -> None:
         """All processes of the machines that boot from now on get these variables, such as those of faketime."""
         (self.folder / "environment.json").write_text(json.dumps(variables))

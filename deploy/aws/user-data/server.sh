@@ -3,6 +3,8 @@
 # once, at the machine's first boot. It holds no secret. Terraform fills in each name in braces.
 set -euo pipefail
 export AWS_DEFAULT_REGION='${region}' AWS_MAX_ATTEMPTS=10
+# By default the AWS CLI asks the metadata service for its keys only once, and gives up after a second.
+export AWS_METADATA_SERVICE_NUM_ATTEMPTS=10 AWS_METADATA_SERVICE_TIMEOUT=5
 
 # Auto Scaling replaces a machine that has shut down. Until then, its console shows what failed.
 trap '[ $? = 0 ] || { echo "rebound: the boot has failed; this machine ends in 10 minutes"; shutdown -h +10; }' EXIT
